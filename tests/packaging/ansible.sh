@@ -42,11 +42,18 @@ test_ansible() {
     same "pi-1 0 00,pi-2 0 00" "$(changes)" "changes of a check"
     ok
 
-    step "shoal machine add installs Shoal over SSH, keeps the settings that are there, and joins the machine"
-    inside dpkg --purge shoal >"$said" 2>&1 || fail "dpkg failed"
-    printf 'SHOAL_NAME=pi-3\nSHOAL_LISTEN=127.0.0.1:7903\n' >"$work/pi-2/etc/default/shoal"
-    PATH=$tests/packaging:$PATH SHOAL_HOST=unix:/proc/$first/root/run/shoal/shoal.sock \
-        "$work/shoal" machine add --packages "$packages" "$machine" >"$said" 2>&1 || fail "the command failed"
-    same "$machine: joined the cluster as pi-3" "$(tail -n 1 "$said")" "last line of the output"
-    ok
+    python3 -m http.server --bind 127.0.0.1 --directory "$packages" 8001 >"$work/web.log" 2>&1 &
+    local server=$! url=http://127.0.0.1:8001 from
+    within 20 inside wget --quiet --output-document=/dev/null "$url/SHA256SUMS"
+    for from in "$packages" "$url"; do
+        ((number += 1))
+        step "shoal machine add installs Shoal from $from over SSH, keeps the settings, and joins the machine"
+        inside dpkg --purge shoal >"$said" 2>&1 || fail "dpkg failed"
+        printf 'SHOAL_NAME=pi-%s\nSHOAL_LISTEN=127.0.0.1:790%s\n' "$number" "$number" >"$work/pi-2/etc/default/shoal"
+        PATH=$tests/packaging:$PATH SHOAL_HOST=unix:/proc/$first/root/run/shoal/shoal.sock \
+            "$work/shoal" machine add --packages "$from" "$machine" >"$said" 2>&1 || fail "the command failed"
+        same "$machine: joined the cluster as pi-$number" "$(tail -n 1 "$said")" "last line of the output"
+        ok
+    done
+    kill "$server"
 }

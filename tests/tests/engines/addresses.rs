@@ -127,7 +127,50 @@ fn machines_that_all_get_new_addresses_at_once_find_each_other() {
         lab.run(&["agent", &machine.to_string()]).ok();
     }
     wait_until_all_are_in(lab, usual);
+    send_a_large_config(lab, 1, 2);
     shell(lab, 2, "ip link set eth0 mtu 1500");
     let route = format!("ip route add default via {usual}254");
     shell(lab, 3, &route);
+}
+
+/// Creates a config that fills many packets on one machine, and waits until another machine has it.
+fn send_a_large_config(lab: &Lab, from: usize, to: usize) {
+    let file = lab.file("large", &"x".repeat(100_000));
+    let create = ["config", "create", "large", &file.to_string_lossy()];
+    lab.docker(from, &create).ok();
+    within(FOUND, "the config has arrived", || {
+        let said = lab.docker(to, &["config", "inspect", "--pretty", "large"]);
+        match said.checked()?.len() {
+            100_000.. => Ok(()),
+            length => Err(format!("it has {length} bytes")),
+        }
+    });
+    lab.docker(to, &["config", "rm", "large"]).ok();
+}
+
+#[test]
+fn machines_with_a_vpn_and_two_cards_use_the_second_card_when_the_first_has_no_address() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
+    let address = lab.address(1);
+    let (cable, wifi) = (address.trim_end_matches('1'), "192.168.252.");
+    for machine in ALL {
+        // The VPN leads to no other machine, and has the same address on each.
+        let added = format!(
+            "ip tuntap add tun0 mode tun && ip addr add 10.8.0.2/24 dev tun0 && ip link set tun0 up && \
+             ip link add wlan0 link eth0 type macvlan && ip addr add {wifi}{machine}/24 dev wlan0 && \
+             ip link set wlan0 up"
+        );
+        shell(lab, machine, &added);
+    }
+    wait_until_all_are_in(lab, cable);
+    for machine in ALL {
+        shell(lab, machine, "ip addr flush dev eth0 scope global");
+    }
+    wait_until_all_are_in(lab, wifi);
+    move_all(lab, cable);
+    for machine in ALL {
+        shell(lab, machine, "ip link del wlan0 && ip link del tun0");
+    }
+    wait_until_all_are_in(lab, cable);
 }

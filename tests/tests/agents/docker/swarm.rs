@@ -52,6 +52,24 @@ fn flags_apply_to_the_cluster_and_its_nodes() {
     );
 }
 
+/// After its installation, an agent runs as a cluster of one.
+#[test]
+fn new_agents_make_and_join_a_cluster_without_leaving_their_own_first() {
+    if is_skipped() {
+        return;
+    }
+    let mut cluster = Cluster::empty();
+    for _ in 0..2 {
+        let at = cluster.add_node();
+        cluster[at].start(&[]);
+    }
+    let made = run(&cluster, "swarm init");
+    let mut lines = made.lines().map(str::trim);
+    let join = lines.find_map(|line| line.strip_prefix("docker "));
+    docker(&cluster, 1, join.expect("a command for other machines")).ok();
+    cluster.wait_until_all_ready();
+}
+
 #[test]
 fn nodes_leave_a_cluster_and_make_and_join_a_new_one() {
     if is_skipped() {
