@@ -4,8 +4,9 @@
 //! task knows the number of its lease. If it sends the number with its writes, the receiver can refuse the writes of
 //! earlier tasks.
 //!
-//! There is one exception. An old copy of a disk lacks the latest votes. If this copy names only its own node as a
-//! voter, the node can't notice that votes are missing before it meets another node.
+//! There is one exception. An old copy of a disk lacks the latest votes. If the voters have changed since the copy
+//! was made, its node still votes as one of the earlier voters, until it meets a node that knows the new ones. The
+//! checker allows a second task during this time. After any disk was set back, it no longer checks the numbers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use shoal_membership::Profile;
 use shoal_sim::World;
 
-use super::new_services::create_service;
+use super::ordering::create_service;
 
 const SECOND: Duration = Duration::from_secs(1);
 const TROUBLE: &str = "it does not answer";

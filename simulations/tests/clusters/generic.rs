@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::json;
 use shoal_membership::Profile;
 use shoal_scheduler::{generic::Stock, order::Order, task::TaskState};
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 const CARDS: u64 = 2;
@@ -22,13 +24,6 @@ fn spec(replicas: u64, version: &str) -> String {
         "UpdateConfig": {"Parallelism": 2, "Monitor": 1_000_000_000},
     })
     .to_string()
-}
-
-fn ordered(world: &mut World, order: Order) {
-    let ticket = world.order(0, order);
-    let outcome = world.outcome(0, ticket);
-    let is_ok = matches!(outcome, Some(Outcome::Ordered(Ok(_))));
-    assert!(is_ok, "the order did not succeed: {outcome:?}");
 }
 
 /// Three machines. Two of them have two cards each.
@@ -56,7 +51,7 @@ fn update(world: &mut World, spec_json: String) -> u64 {
         version,
         spec_json: Some(spec_json),
     };
-    ordered(world, order);
+    ordered(world, 0, order);
     template
 }
 
@@ -91,7 +86,7 @@ fn each_card_is_held_by_one_task_during_an_update_and_further_tasks_wait() {
     for seed in 0..20 {
         let mut world = cluster(seed);
         let spec_json = spec(4, "1");
-        ordered(&mut world, Order::CreateService { spec_json });
+        ordered(&mut world, 0, Order::CreateService { spec_json });
         until_all_are_held(&mut world, None);
 
         let former = update(&mut world, spec(4, "2"));

@@ -10,7 +10,7 @@ use shoal_membership::Profile;
 use shoal_scheduler::task::{Slot, TaskId};
 use shoal_sim::World;
 
-use super::new_services::create_service;
+use super::ordering::create_service;
 
 const SECOND: Duration = Duration::from_secs(1);
 const SLOTS: usize = 4;

@@ -10,17 +10,11 @@ use shoal_scheduler::{
     task::{ServiceId, Slot},
     view::ClusterView,
 };
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-fn carry_out(world: &mut World, index: usize, order: Order) -> Vec<String> {
-    let ticket = world.order(index, order);
-    match world.outcome(index, ticket) {
-        Some(Outcome::Ordered(Ok(receipt))) => receipt.warnings,
-        other => panic!("the order did not succeed: {other:?}"),
-    }
-}
 
 /// The spec of the service `db`, which has a volume. `data`: its `x-shoal.data`.
 fn spec(replicas: usize, data: &str, image: &str) -> String {
@@ -37,7 +31,7 @@ fn spec(replicas: usize, data: &str, image: &str) -> String {
 /// Creates the service, and waits until it runs. Returns the warnings.
 fn database(world: &mut World, replicas: usize, data: &str) -> Vec<String> {
     let spec_json = spec(replicas, data, "scratch");
-    let warnings = carry_out(world, 0, Order::CreateService { spec_json });
+    let warnings = ordered(world, 0, Order::CreateService { spec_json });
     assert!(world.run_until(SECOND * 5, |world| world.runs_exactly("db", replicas)));
     warnings
 }
@@ -104,7 +98,7 @@ fn an_update_does_not_wait_for_a_slot_whose_machine_is_drained() {
             ..known.spec
         },
     };
-    carry_out(&mut world, by, drain);
+    ordered(&mut world, by, drain);
     assert!(world.run_until(SECOND * 300, |world| world.runs_exactly("db", 1)));
     let service = service(&mut world, by);
     let update = Order::UpdateService {
@@ -112,7 +106,7 @@ fn an_update_does_not_wait_for_a_slot_whose_machine_is_drained() {
         version: view(&mut world, by).services[&service].version,
         spec_json: Some(spec(2, "home", "scratch:2")),
     };
-    carry_out(&mut world, by, update);
+    ordered(&mut world, by, update);
     let is_updated = |world: &World| {
         let mut tasks = world.machines[by].tasks.values();
         tasks.any(|task| task.is_running && task.spec.container().image == "scratch:2")
@@ -144,7 +138,7 @@ fn a_released_slot_does_not_start_with_a_volume_that_was_left_behind() {
             slot,
             force: false,
         };
-        carry_out(&mut world, empty, release.clone());
+        ordered(&mut world, empty, release.clone());
         assert!(world.run_until(SECOND * 30, |world| world.runs_exactly("db", 1)));
         assert_eq!(places(&world), [empty], "seed {seed}");
 
@@ -152,7 +146,7 @@ fn a_released_slot_does_not_start_with_a_volume_that_was_left_behind() {
         world.run_for(SECOND * 10);
         world.cut_power(empty);
         world.run_for(SECOND * 10);
-        carry_out(&mut world, outdated, release);
+        ordered(&mut world, outdated, release);
         world.run_for(SECOND * 60);
         assert!(places(&world).is_empty(), "seed {seed}");
         let pending = view(&mut world, outdated).pending.clone();
@@ -167,7 +161,7 @@ fn a_released_slot_does_not_start_with_a_volume_that_was_left_behind() {
             node,
             force: false,
         };
-        carry_out(&mut world, outdated, adopt);
+        ordered(&mut world, outdated, adopt);
         assert!(world.run_until(SECOND * 5, |world| world.runs_exactly("db", 1)));
         assert_eq!(places(&world), [outdated], "seed {seed}");
         // The other machines return with copies that are no longer in use. Neither starts a second database.
@@ -197,13 +191,18 @@ fn a_slot_moves_at_once_if_a_user_gives_it_the_data_of_another_machine() {
         node: world.machines[other].id(),
         force: true,
     };
-    carry_out(&mut world, home, adopt);
+    ordered(&mut world, home, adopt);
     let has_a_task = |world: &World| {
         let peer = world.machines[other].peer.as_ref();
         peer.is_some_and(|peer| peer.local_tasks().next().is_some())
     };
     assert!(world.run_until(SECOND * 3, has_a_task));
-    assert!(world.run_until(SECOND * 30, |world| places(world) == [other]));
+    let end = world.now() + SECOND * 30;
+    // Found with real engines: the old and the new database both ran for five seconds.
+    while places(&world) != [other] {
+        assert!(places(&world).len() <= 1, "both databases run");
+        assert!(world.next_event(end).is_some(), "the slot has not moved");
+    }
 }
 
 #[test]
@@ -214,7 +213,7 @@ fn a_service_that_is_removed_and_deployed_again_runs_where_its_data_is() {
         let before = places(&world);
         world.run_for(SECOND * 10);
         let service = service(&mut world, 1);
-        carry_out(&mut world, 1, Order::RemoveService { service });
+        ordered(&mut world, 1, Order::RemoveService { service });
         assert!(world.run_until(SECOND * 10, |world| world.runs_exactly("db", 0)));
         let warnings = database(&mut world, 2, "home").concat();
         assert!(warnings.contains("continues with the data"), "{warnings}");
@@ -241,14 +240,14 @@ fn create(name: &str) -> Order {
 #[test]
 fn a_service_with_a_new_name_waits_until_it_gets_the_data_of_the_old_one() {
     let mut world = World::cluster(3, Profile::Lan, 10);
-    carry_out(&mut world, 0, create("app_db"));
+    ordered(&mut world, 0, create("app_db"));
     assert!(world.run_until(SECOND * 5, |world| world.runs_exactly("app_db", 1)));
     world.run_for(SECOND * 10);
     let home = world.running_tasks("app_db")[0].0;
     let old = service(&mut world, 0);
-    carry_out(&mut world, 0, Order::RemoveService { service: old });
+    ordered(&mut world, 0, Order::RemoveService { service: old });
     assert!(world.run_until(SECOND * 10, |world| world.runs_exactly("app_db", 0)));
-    let warnings = carry_out(&mut world, 0, create("app_pg")).concat();
+    let warnings = ordered(&mut world, 0, create("app_pg")).concat();
     assert!(warnings.contains("app_data of app_db on"), "{warnings}");
     world.run_for(SECOND * 60);
     assert!(world.runs_exactly("app_pg", 0));
@@ -261,7 +260,7 @@ fn a_service_with_a_new_name_waits_until_it_gets_the_data_of_the_old_one() {
         node: world.machines[home].id(),
         force: false,
     };
-    carry_out(&mut world, 0, adopt);
+    ordered(&mut world, 0, adopt);
     assert!(world.run_until(SECOND * 10, |world| world.runs_exactly("app_pg", 1)));
     assert_eq!(world.running_tasks("app_pg")[0].0, home);
 }
@@ -277,12 +276,12 @@ fn a_service_does_not_start_with_its_old_volume_while_another_one_runs_with_it()
             world.run_for(SECOND * 10);
             world.running_tasks(name)[0].0
         };
-        carry_out(&mut world, 0, create("app_old"));
+        ordered(&mut world, 0, create("app_old"));
         let home = runs(&mut world, "app_old");
         let old = service(&mut world, 0);
-        carry_out(&mut world, 0, Order::RemoveService { service: old });
+        ordered(&mut world, 0, Order::RemoveService { service: old });
         assert!(world.run_until(SECOND * 10, |world| world.runs_exactly("app_old", 0)));
-        carry_out(&mut world, 0, create("app_wiki"));
+        ordered(&mut world, 0, create("app_wiki"));
         let (wiki, slot) = (service(&mut world, 0), Slot::Number(1));
         let adopt = Order::AdoptVolume {
             service: wiki,
@@ -290,15 +289,15 @@ fn a_service_does_not_start_with_its_old_volume_while_another_one_runs_with_it()
             node: world.machines[home].id(),
             force: false,
         };
-        carry_out(&mut world, 0, adopt);
+        ordered(&mut world, 0, adopt);
         assert_eq!(runs(&mut world, "app_wiki"), home);
         let release = Order::ReleaseVolume {
             service: wiki,
             slot,
             force: true,
         };
-        carry_out(&mut world, 0, release);
-        carry_out(&mut world, 0, create("app_old"));
+        ordered(&mut world, 0, release);
+        ordered(&mut world, 0, create("app_old"));
         assert_ne!(runs(&mut world, "app_old"), home, "seed {seed}");
         assert_eq!(runs(&mut world, "app_wiki"), home, "seed {seed}");
         let peer = world.machines[0].peer.as_ref().expect("the agent runs");
@@ -387,7 +386,7 @@ fn removing_a_machine_warns_about_the_volumes_on_it() {
     let home = places(&world)[0];
     let by = (home + 1) % 3;
     let node = world.machines[home].id();
-    let warnings = carry_out(&mut world, by, Order::RemoveNode { node, force: true });
+    let warnings = ordered(&mut world, by, Order::RemoveNode { node, force: true });
     let warnings = warnings.join("\n");
     assert!(
         warnings.contains("the data of these volumes: ")

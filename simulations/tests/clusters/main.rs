@@ -22,7 +22,7 @@ mod moves;
 mod moving;
 mod mutated;
 mod networks;
-mod new_services;
+mod ordering;
 mod partition_reports;
 mod prepared;
 mod registry;

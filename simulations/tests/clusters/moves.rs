@@ -12,7 +12,9 @@ use shoal_scheduler::{
     spec::{Availability, NodeSpec},
     task::{TaskId, TaskReport},
 };
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -27,16 +29,9 @@ fn spec(name: &str, replicas: usize) -> String {
     .to_string()
 }
 
-fn ordered(world: &mut World, order: Order) {
-    let ticket = world.order(0, order);
-    let outcome = world.outcome(0, ticket);
-    let is_ok = matches!(outcome, Some(Outcome::Ordered(Ok(_))));
-    assert!(is_ok, "the order did not succeed: {outcome:?}");
-}
-
 fn deploy(world: &mut World, name: &str, replicas: usize) {
     let spec_json = spec(name, replicas);
-    ordered(world, Order::CreateService { spec_json });
+    ordered(world, 0, Order::CreateService { spec_json });
 }
 
 fn scale(world: &mut World, name: &str, replicas: usize) {
@@ -50,7 +45,7 @@ fn scale(world: &mut World, name: &str, replicas: usize) {
         version: known.version,
         spec_json: Some(spec(name, replicas)),
     };
-    ordered(world, order);
+    ordered(world, 0, order);
 }
 
 /// Waits until a service runs as ordered and nothing moves any more. Returns its tasks.
@@ -201,7 +196,7 @@ fn set_availability(world: &mut World, machine: usize, availability: Availabilit
         version,
         spec,
     };
-    ordered(world, order);
+    ordered(world, 0, order);
 }
 
 #[test]

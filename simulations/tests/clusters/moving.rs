@@ -163,10 +163,14 @@ fn the_second_copy_stops_soon_after_a_partition() {
         world.run_for(SECOND * 25);
         assert_eq!(world.running_tasks("bot").len(), 2, "seed {seed}");
         world.links.mend();
+        let mended_at = world.now();
         let meet = |world: &World| world.all_see(&[0, 1, 2], &[0, 1, 2]);
         assert!(world.run_until(SECOND * 60, meet));
+        let until_met = world.now() - mended_at;
         let counted = count(&mut world, SECOND * 60);
         assert!(counted.several < SECOND * 3, "seed {seed}: {counted:?}");
+        let twice = until_met + counted.several;
+        assert!(twice < SECOND * 8, "seed {seed}: {twice:?}");
         assert_eq!(counted.none, Duration::ZERO, "seed {seed}");
         assert!(world.runs_exactly("bot", 1), "seed {seed}");
     }

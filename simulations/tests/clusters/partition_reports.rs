@@ -5,19 +5,12 @@ use std::{sync::Arc, time::Duration};
 use serde_json::json;
 use shoal_membership::Profile;
 use shoal_scheduler::{order::Order, view::PartitionReport};
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MACHINES: usize = 3;
-
-fn ordered(world: &mut World, index: usize, order: Order) {
-    let ticket = world.order(index, order);
-    let outcome = world.outcome(index, ticket);
-    assert!(
-        matches!(outcome, Some(Outcome::Ordered(Ok(_)))),
-        "{outcome:?}"
-    );
-}
 
 fn with_service(replicas: usize, seed: u64) -> World {
     let mut world = World::cluster(MACHINES, Profile::Lan, seed);

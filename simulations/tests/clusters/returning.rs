@@ -7,7 +7,7 @@ use shoal_membership::Profile;
 use shoal_scheduler::task::TaskId;
 use shoal_sim::World;
 
-use super::new_services::create_service;
+use super::ordering::create_service;
 
 const SECOND: Duration = Duration::from_secs(1);
 

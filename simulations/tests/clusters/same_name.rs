@@ -9,20 +9,13 @@ use shoal_scheduler::{
     spec::{FileKind, FileSpec},
     task::FileId,
 };
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// For each side of the partition: the machine that gets the orders, the service and its secret.
 const SIDES: [(usize, &str, FileId); 2] = [(0, "left", FileId(77)), (2, "right", FileId(78))];
-
-fn ordered(world: &mut World, index: usize, order: Order) {
-    let ticket = world.order(index, order);
-    let outcome = world.outcome(index, ticket);
-    assert!(
-        matches!(outcome, Some(Outcome::Ordered(Ok(_)))),
-        "{outcome:?}"
-    );
-}
 
 fn make(world: &mut World, index: usize, kind: FileKind, id: FileId) {
     let nodes = world.machines.iter().map(|one| one.id());

@@ -12,17 +12,10 @@ use shoal_scheduler::{
 };
 use shoal_sim::{Outcome, World};
 
+use crate::ordering::ordered;
+
 const SECOND: Duration = Duration::from_secs(1);
 const SECRET: FileId = FileId(77);
-
-fn ordered(world: &mut World, index: usize, order: Order) {
-    let ticket = world.order(index, order);
-    let outcome = world.outcome(index, ticket);
-    assert!(
-        matches!(outcome, Some(Outcome::Ordered(Ok(_)))),
-        "{outcome:?}"
-    );
-}
 
 fn make_secret(world: &mut World, index: usize) {
     let nodes: Vec<NodeId> = world.machines.iter().map(|one| one.id()).collect();

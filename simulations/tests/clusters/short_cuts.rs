@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::json;
 use shoal_membership::Profile;
 use shoal_scheduler::{order::Order, task::TaskId};
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The machine that is cut off.
@@ -23,13 +25,6 @@ fn spec(release: u64) -> String {
         "UpdateConfig": {"Parallelism": 0},
     })
     .to_string()
-}
-
-fn ordered(world: &mut World, index: usize, order: Order) {
-    let ticket = world.order(index, order);
-    let outcome = world.outcome(index, ticket);
-    let is_ok = matches!(outcome, Some(Outcome::Ordered(Ok(_))));
-    assert!(is_ok, "the order did not succeed: {outcome:?}");
 }
 
 fn create(world: &mut World) {

@@ -12,7 +12,9 @@ use shoal_scheduler::{
     task::{TaskId, TaskState},
     update::Stage,
 };
-use shoal_sim::{Outcome, World};
+use shoal_sim::World;
+
+use crate::ordering::ordered;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -27,13 +29,6 @@ fn spec(command: &str, replicas: u64, config: &Value) -> String {
         "UpdateConfig": config,
     })
     .to_string()
-}
-
-fn ordered(world: &mut World, index: usize, order: Order) {
-    let ticket = world.order(index, order);
-    let outcome = world.outcome(index, ticket);
-    let is_ok = matches!(outcome, Some(Outcome::Ordered(Ok(_))));
-    assert!(is_ok, "the order did not succeed: {outcome:?}");
 }
 
 fn deploy(world: &mut World, replicas: u64, config: &Value) {

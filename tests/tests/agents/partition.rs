@@ -50,6 +50,30 @@ fn both_sides_of_a_partition_keep_working_and_agree_when_it_ends() {
 }
 
 #[test]
+fn a_cut_off_node_stops_its_task_before_the_others_replace_it() {
+    let mut cluster = Cluster::with_links(3);
+    let line = "service create -q --name bot --label shoal.stop_after=10s --label shoal.replace_after=20s scratch \
+                sleep 100000";
+    cluster[0].shoal(&line.split(' ').collect::<Vec<_>>()).ok();
+    let first = cluster.wait_until_settled("bot", 1, SOON).remove(0);
+    let listed = cluster[0].shoal(&["service", "ps", "--format", "{{.Node}}", "bot"]);
+    let (home, others): (Vec<usize>, Vec<usize>) =
+        (0..3).partition(|at| cluster[*at].name == listed.ok().trim());
+    cluster.links().cut(&home, &others);
+    let mut has_stopped = false;
+    within(SETTLED, "another node runs the task", || {
+        match cluster.processes_of("bot").as_slice() {
+            [] => has_stopped = true,
+            [only] if only.pid != first.pid => return Ok(()),
+            [_] => {}
+            several => panic!("the task runs twice: {several:?}"),
+        }
+        Err("it has not been replaced".to_owned())
+    });
+    assert!(has_stopped, "the other nodes did not wait");
+}
+
+#[test]
 fn each_node_reports_once_what_happened_in_a_partition() {
     let mut cluster = Cluster::with_links(3);
     cluster[0].create_service("web", 2);

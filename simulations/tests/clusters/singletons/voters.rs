@@ -133,6 +133,11 @@ fn a_voter_with_an_old_disk_does_not_grant_a_lease_twice() {
     let before = world.machines[restored].disk.voter().store;
     assert!(world.set_back(restored, 0));
     world.boot(restored);
+    // Another node now asks for the lease, while the restored voter does not know that it has granted one.
+    let others: Vec<usize> = (0..5).filter(|other| *other != home).collect();
+    world.links.partition(&[home], &others);
+    soon_runs_elsewhere(&mut world, home);
+    world.links.mend();
     pass(&mut world, GROWTH);
     assert!(world.runs_exactly("bot", 1));
     assert_ne!(world.machines[restored].disk.voter().store, before);
