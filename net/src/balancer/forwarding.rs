@@ -160,10 +160,7 @@ pub(super) async fn serve_far(
         if !forwarder.admits(from, request.network) {
             return None;
         }
-        let permit = forwarder
-            .served
-            .take(forwarder.party_of(request, forwarder.me))
-            .await?;
+        let permit = forwarder.permit_for_node(request, forwarder.me).await?;
         let dialled = timeout(DIAL_TIME_MAX, forwarder.dial(request, from)).await;
         match dialled {
             Ok(Ok(task)) => Some((permit, task)),

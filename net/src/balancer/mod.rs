@@ -123,6 +123,8 @@ struct Forwarder {
     permits: Arc<Permits>,
     /// Permits for connections from other nodes.
     served: Arc<Permits>,
+    /// Cancelled in the last moments before the agent restarts. Then other nodes get no new connections.
+    closing: CancellationToken,
     counters: Counters,
     /// Tokio tasks that forward connections and flows.
     carried: TaskTracker,
@@ -185,6 +187,7 @@ impl Balancer {
             relays: relay::RememberedRelays::default(),
             permits: Permits::new(permits, of_service),
             served: Permits::new(permits, permits),
+            closing: CancellationToken::new(),
             counters: Counters::default(),
             carried: TaskTracker::new(),
             stop,

@@ -298,10 +298,7 @@ async fn carry(
     mut send: SendStream,
     recv: RecvStream,
 ) {
-    let permit = forwarder
-        .served
-        .take(forwarder.party_of(asked.request, asked.to))
-        .await;
+    let permit = forwarder.permit_for_node(asked.request, asked.to).await;
     let permit = permit.filter(|_| forwarder.loads.has_room(asked.to));
     // The stream counts towards the limit of connections to the task's node.
     let _counted = forwarder.loads.count(&Backend {

@@ -60,6 +60,14 @@ fn create(cluster: &Cluster, what: &[&str]) -> SocketAddr {
     SocketAddr::new(cluster[0].listen.ip(), PORT)
 }
 
+/// Creates a service whose task sends everything back.
+fn create_echo(cluster: &Cluster) -> SocketAddr {
+    let program = env::current_exe().expect("this test has a path");
+    let program = program.to_string_lossy();
+    let test = [SERVER, "--exact", "--ignored", "--nocapture"];
+    create(cluster, &[&["scratch", &program][..], &test].concat())
+}
+
 fn publish(cluster: &Cluster) -> SocketAddr {
     let program = shoal_binary();
     let program = program.to_string_lossy();
@@ -189,17 +197,7 @@ fn a_client_that_connects_while_the_agent_restarts_waits_and_is_served() {
 #[test]
 fn an_agent_that_restarts_finishes_requests_but_does_not_wait_for_connections_that_stay_open() {
     let (mut cluster, manager) = managed();
-    let program = env::current_exe().expect("this test has a path");
-    let program = program.to_string_lossy();
-    let echo = [
-        "scratch",
-        &program,
-        SERVER,
-        "--exact",
-        "--ignored",
-        "--nocapture",
-    ];
-    let address = create(&cluster, &echo);
+    let address = create_echo(&cluster);
     let connect = || {
         within(SOON, "a connection to the task", || {
             let connected = TcpStream::connect(address).and_then(|mut connection| {
@@ -228,4 +226,37 @@ fn an_agent_that_restarts_finishes_requests_but_does_not_wait_for_connections_th
     drop(request);
     assert_eq!(cluster[0].wait_end(SOON), 0);
     assert_ended(endless);
+}
+
+/// Found in an upgrade under load: a request through another node began in the agent's last moment, and was cut off.
+#[test]
+fn an_agent_that_restarts_accepts_no_request_of_another_node_that_it_would_cut_off() {
+    let (mut cluster, _manager) = managed();
+    create_echo(&cluster);
+    cluster.wait_until_settled("web", 1, SOON);
+    let other = cluster.add_node();
+    cluster.found_or_join(other);
+    let address = SocketAddr::new(cluster[other].listen.ip(), PORT);
+    // A request that has reached the task takes a while.
+    let begin = move || {
+        let mut connection = TcpStream::connect(address)?;
+        exchange(&mut connection)?;
+        io::Result::Ok(thread::spawn(move || {
+            thread::sleep(Duration::from_millis(100));
+            exchange(&mut connection)
+        }))
+    };
+    let first = within(SOON, "a request", || {
+        begin().map_err(|error| error.to_string())
+    });
+    let mut requests = vec![first];
+    cluster[0].signal(Signal::SIGTERM);
+    // In the end, the service has no other task that could take the requests.
+    while let Ok(request) = begin() {
+        requests.push(request);
+        thread::sleep(Duration::from_millis(10));
+    }
+    for request in requests {
+        request.join().unwrap().expect("the request is finished");
+    }
 }
