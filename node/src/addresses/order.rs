@@ -66,15 +66,17 @@ fn lasting(candidates: &Candidates, source: IpAddr) -> IpAddr {
         .unwrap_or(source)
 }
 
-/// Addresses of all interfaces behind which other machines may be: IPv4 first, link-local addresses last. The address
-/// of a veth interface counts only if there is no other, as in a container.
+/// Addresses of all interfaces behind which other machines may be: IPv4 first, link-local addresses last, and cards
+/// before VPNs. The address of a veth interface counts only if there is no other, as in a container.
 fn others(candidates: &Candidates) -> Vec<IpAddr> {
     let of = |wanted: &dyn Fn(u32, &Interface) -> bool| {
         let kept = candidates
             .interfaces
             .iter()
             .filter(|(number, one)| wanted(**number, one));
-        let mut found: Vec<IpAddr> = kept.flat_map(|(_, one)| one.addresses.clone()).collect();
+        let mut kept: Vec<&Interface> = kept.map(|(_, one)| one).collect();
+        kept.sort_by_key(|one| one.kind == Kind::Tunnel);
+        let mut found: Vec<IpAddr> = kept.iter().flat_map(|one| one.addresses.clone()).collect();
         found.retain(is_usable_elsewhere);
         found.sort_by_key(|ip| (is_link_local(ip), ip.is_ipv6()));
         found
