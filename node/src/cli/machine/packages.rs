@@ -85,8 +85,7 @@ impl Packages {
             Self::Url(url) => {
                 let url = shlex::try_quote(url)
                     .map_err(|_| CliError::usage("the URL contains a zero byte"))?;
-                let fetch =
-                    format!("(curl -fsSL {url}/{INSTALLER} || wget -qO- {url}/{INSTALLER})");
+                let fetch = format!("curl -fsSL {url}/{INSTALLER} || wget -qO- {url}/{INSTALLER}");
                 let script =
                     format!("set -e; script=$({fetch}); printf %s \"$script\" | sh -s -- {url}");
                 return install(remote, &script).await;
