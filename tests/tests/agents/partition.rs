@@ -51,7 +51,7 @@ fn both_sides_of_a_partition_keep_working_and_agree_when_it_ends() {
 
 #[test]
 fn a_cut_off_node_stops_its_task_before_the_others_replace_it() {
-    let mut cluster = Cluster::with_links(3);
+    let cluster = Cluster::with_links(3);
     let line = "service create -q --name bot --label shoal.stop_after=10s --label shoal.replace_after=20s scratch \
                 sleep 100000";
     cluster[0].shoal(&line.split(' ').collect::<Vec<_>>()).ok();
