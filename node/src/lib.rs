@@ -19,6 +19,7 @@ mod error_code;
 pub mod hidden_token;
 mod last_words;
 mod log_position;
+pub mod moving;
 #[cfg(test)]
 mod pages;
 mod port_mapping;

@@ -11,6 +11,10 @@ fn main() -> ExitCode {
     if let Some(code) = shoal::demo::dispatch(std::env::args_os()) {
         return code;
     }
+    // So does the process that connects rsync to the agent.
+    if let Some(code) = shoal::moving::dispatch(std::env::args_os()) {
+        return code;
+    }
     let arguments: Vec<_> = std::env::args_os().collect();
     // If this fails, other users of the machine can see the token, but the command still works.
     let _ = shoal::hidden_token::restart_without_token(&arguments);

@@ -36,6 +36,8 @@
 //! 5. When the node returns, it syncs before it decides anything, and keeps the tasks that still run. If none do, it
 //!    draws its share of all slots. It takes these over after a hold-down, a few at a time ([`reconcile`]). A task that
 //!    must not run twice stops before its successor starts.
+//!
+//! The top of `peer/running/moves.rs` says how a slot takes its data along when it moves on purpose.
 
 pub mod addressing;
 pub mod file;

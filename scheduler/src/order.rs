@@ -1,5 +1,7 @@
 //! Orders, which are changes that a user asks for, and their results. An order becomes one or more writes of the
 //! registry.
+//!
+//! This file is over 400 lines because it lists all orders and all their errors.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -147,6 +149,17 @@ pub enum Order {
         node: NodeId,
         /// Do it even if the slot runs with its own data, or if the node is down or may have no such volume.
         force: bool,
+    },
+    /// Move a slot with its data to another node. Slots that share its volumes move along.
+    MoveVolume {
+        /// The service of the slot.
+        service: ServiceId,
+        /// The slot.
+        slot: Slot,
+        /// The node that gets the data. `None`: cancel an earlier order.
+        node: Option<NodeId>,
+        /// The maximum rate while the tasks still run, in bytes per second. 0: no limit.
+        rate_max: u64,
     },
     /// Forget a local volume after its data was removed. Refused if an existing slot uses the volume.
     ForgetVolume {

@@ -245,11 +245,38 @@ pub struct VolumeHome {
     /// Whether a user has taken the volumes from their slot. Then no service continues with them by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_released: bool,
+    /// Id of the node to which `node` has handed the data over. That node is the home from then on. It writes an entry
+    /// of its own when it starts a task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<String>,
+}
+
+/// An entry of kind `volume-move`: a user wants the data of a slot on another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct VolumeMove {
+    /// A random number that identifies the order. It is never 0.
+    #[serde(rename = "ID")]
+    pub id: u32,
+    /// Id of the node that had the data at the time of the order. Only this node carries the order out.
+    pub from: String,
+    /// Id of the node that gets the data.
+    pub to: String,
+    /// The maximum rate while the tasks still run, in bytes per second. 0: no limit.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub rate_max: u64,
 }
 
 impl VolumeHome {
     /// The maximum number of volumes that a home keeps from earlier specs of its service.
     const FORMER_MAX: usize = 16;
+
+    /// This home with the node that has the data now.
+    #[must_use]
+    pub fn after_move(mut self) -> Self {
+        self.node = self.moved_to.take().unwrap_or(self.node);
+        self
+    }
 
     /// The names of all volumes of the slot.
     pub fn volumes(&self) -> impl Iterator<Item = &String> {

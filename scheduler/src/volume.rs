@@ -6,10 +6,12 @@
 //! since it was created, the data belongs to that service. Volumes without the label belong to nobody: a user or
 //! another program created them, and any task may use them.
 
+mod moves;
 mod writers;
 
 use std::collections::BTreeSet;
 
+pub use moves::{CopyFailure, CopyNews, KnownMove, MOVING, MovedVolume};
 use shoal_membership::NodeId;
 pub(crate) use writers::{are_tied, ties, written_volumes};
 pub use writers::{separated_volume, untied_volumes};

@@ -19,7 +19,10 @@ use shoal_scheduler::{
         seal_message,
     },
     lease,
-    observed::{Confirmation, Guest, Phase, PortTrouble, Record, Refusal, Status, Topic},
+    observed::{
+        Confirmation, Guest, MoveReport, MoveStage, Phase, PortTrouble, Record, Refusal, Status,
+        Topic,
+    },
     peer::Welcome,
     registry::{Actor, FORMAT, Key, Signed, SignedBytes, Stamp, Write, WriteId},
     spec::Protocol,
@@ -213,6 +216,17 @@ fn formats() -> Formats {
         address: Some([10, 5, 3, 8].into()),
     };
     all.add("guest", &guest);
+    let moved = MoveReport {
+        service: ServiceId(1),
+        slot: Slot::Number(2),
+        to: node(),
+        order: 3,
+        stage: MoveStage::Failed,
+        bytes_done: 4,
+        bytes: 5,
+        reason: "r".into(),
+    };
+    all.add("move", &moved);
     let confirmation = Confirmation {
         node: node(),
         service: ServiceId(1),

@@ -1,7 +1,7 @@
 //! The events of a simulation, each of which happens on one machine.
 
 use shoal_scheduler::{
-    peer::{Input, Welcome},
+    peer::{Input, VolumeCopy, Welcome},
     task::{TaskId, TaskState},
 };
 
@@ -20,6 +20,8 @@ pub(crate) enum EventKind {
     Fence(TaskId),
     /// A task that will start later is ready, or is rejected.
     Prepared(TaskId, TaskState),
+    /// A copy of volumes to another machine ends.
+    Copied(Box<VolumeCopy>),
     /// A machine that asked to join learns that it was admitted.
     Welcome(Box<Welcome>),
     /// The machine with this number refused a connection of this machine, because it does not know this machine's key

@@ -36,7 +36,7 @@ mod world;
 pub use clock::{Clock, DRIFT_PPM_MAX};
 pub use disk::Disk;
 pub use links::Links;
-pub use machine::{Machine, Protocol};
+pub use machine::{Contents, Machine, Protocol};
 pub use moment::moment;
 pub use runtime::Runtime;
 pub use task::{Fence, SimTask};

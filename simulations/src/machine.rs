@@ -12,7 +12,7 @@ use rand_xoshiro::SplitMix64;
 use shoal_membership::{Addresses, ClusterId, NodeId, Now, Profile, SecretKey};
 use shoal_scheduler::{
     lease::Granted,
-    peer::{Config, Peer, Timing},
+    peer::{Config, Peer, Ticket, Timing},
     placement::{LoadCaps, PLACEMENT_VERSION, Planner},
     registry::Signed,
     spec::ServiceSpec,
@@ -39,6 +39,10 @@ pub struct Machine {
     pub tasks: BTreeMap<TaskId, SimTask>,
     /// Its volumes, each with the service for which it was created.
     pub volumes: BTreeMap<String, Arc<ServiceSpec>>,
+    /// The data in its volumes.
+    pub contents: BTreeMap<String, Contents>,
+    /// The copy of volumes that the agent makes now.
+    pub(crate) copying: Option<Ticket>,
     /// The leases that the agent's last run has granted. The next run can use them until the next power cut.
     pub(crate) granted: Option<Granted>,
     /// The number of the agent's current run. It goes up with each start and stop, so that no event for an earlier run
@@ -91,6 +95,15 @@ pub struct Machine {
     id: NodeId,
 }
 
+/// The data in a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Contents {
+    /// The tasks that have written to it, each when it started, and again when it stopped.
+    pub writes: Vec<TaskId>,
+    /// If the volume is only a copy that a move has left: when its data was first used.
+    pub(crate) copy_of: Option<u64>,
+}
+
 impl Machine {
     pub(crate) fn new(index: usize, seed: u64) -> Self {
         let secret = key_of(index, 0);
@@ -102,6 +115,8 @@ impl Machine {
             peer: None,
             tasks: BTreeMap::new(),
             volumes: BTreeMap::new(),
+            contents: BTreeMap::new(),
+            copying: None,
             granted: None,
             life: 0,
             reboots: 0,
@@ -184,6 +199,7 @@ impl Machine {
         self.backups = Backups::default();
         self.tasks.clear();
         self.volumes.clear();
+        self.contents.clear();
         self.images.clear();
         (self.is_member, self.is_removed, self.is_condemned) = (false, false, false);
     }

@@ -21,6 +21,8 @@ pub struct Runtime {
     pub pull: RangeInclusive<Duration>,
     /// From the order to stop until the task has stopped.
     pub stop: RangeInclusive<Duration>,
+    /// How long a copy of volumes to another machine takes while their tasks run. The last changes take a tenth of that.
+    pub copy: RangeInclusive<Duration>,
     /// Share of starts, 0 to 1, after which the task fails soon.
     pub crash_share: f64,
     /// Share of starts, 0 to 1, that the machine rejects (no such image, not enough resources).
@@ -28,13 +30,14 @@ pub struct Runtime {
 }
 
 impl Default for Runtime {
-    /// Tasks start in 20 ms and stop in 10 ms, images need no pull, and nothing fails.
+    /// Tasks start in 20 ms and stop in 10 ms, images need no pull, volumes are copied in 5 s, and nothing fails.
     fn default() -> Self {
         let exactly = |millis| Duration::from_millis(millis)..=Duration::from_millis(millis);
         Self {
             start: exactly(20),
             pull: exactly(0),
             stop: exactly(10),
+            copy: exactly(5_000),
             crash_share: 0.0,
             reject_share: 0.0,
         }

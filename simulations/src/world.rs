@@ -16,6 +16,7 @@ mod thief;
 mod trace;
 mod traffic;
 mod turns;
+mod volumes;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -303,6 +304,7 @@ impl World {
             EventKind::Keep => self.keep_votes(event.machine),
             EventKind::Runtime(task, state) => self.task_changes(event.machine, task, state),
             EventKind::Prepared(task, state) => self.task_is_prepared(event.machine, task, state),
+            EventKind::Copied(copy) => self.finish_copy(event.machine, &copy),
             EventKind::Welcome(welcome) => self.admitted(event.machine, *welcome),
             EventKind::TurnedAway(by) => {
                 let by = self.machines[by].id();

@@ -73,6 +73,7 @@ impl Start {
             tasks: TaskThread::start(self.runtimes, files.clone())?,
             files,
             balancer: frontend.balancer,
+            mover: frontend.mover,
             systemd: self.systemd,
             hostname,
             view: frontend.shown.view,

@@ -1,20 +1,28 @@
-//! Lists the tasks that a drain would stop without a successor, because no other node can run them.
+//! Lists the tasks that a drain would stop without a successor, because no other node can run them. Also lists
+//! those whose data would move.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Value, json};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     placement::{self, Plan},
-    reconcile::DRAIN_LIMIT,
+    reconcile::{DRAIN_LIMIT, SlotKey},
     spec::Availability,
+    view::PendingSlot,
 };
 
 /// The maximum number of warnings.
 const WARNINGS_MAX: usize = 10;
 
 /// The warnings for a drain of this node, as a JSON list of texts. `input` and `plan` are from before the drain.
-pub(super) fn answer(input: &placement::Input, plan: &Plan, node: NodeId) -> Value {
+/// `movable`: the slots whose data another node can take.
+pub(super) fn answer(
+    input: &placement::Input,
+    plan: &Plan,
+    node: NodeId,
+    movable: &BTreeSet<SlotKey>,
+) -> Value {
     let mut drained = input.clone();
     if let Some(known) = drained.nodes.get_mut(&node) {
         Arc::make_mut(known).availability = Availability::Drain;
@@ -24,14 +32,24 @@ pub(super) fn answer(input: &placement::Input, plan: &Plan, node: NodeId) -> Val
         .pending
         .iter()
         .filter(|slot| plan.owner(slot.service, slot.slot) == Some(node));
+    let (moved, left): (Vec<_>, Vec<_>) =
+        left.partition(|slot| movable.contains(&(slot.service, slot.slot)));
+    let name = |slot: &PendingSlot| {
+        let service = input.services.get(&slot.service);
+        format!(
+            "{}.{}",
+            service.map_or("?", |service| service.name.as_str()),
+            slot.slot
+        )
+    };
     let minutes = DRAIN_LIMIT.as_secs() / 60;
     let mut warnings: Vec<String> = left
+        .into_iter()
         .map(|slot| {
-            let service = input.services.get(&slot.service);
-            let name = service.map_or("?", |service| service.name.as_str());
             format!(
-                "{name}.{} stops in {minutes} minutes, because no other node can run it: {}",
-                slot.slot, slot.reason
+                "{} stops in {minutes} minutes, because no other node can run it: {}",
+                name(slot),
+                slot.reason
             )
         })
         .collect();
@@ -40,6 +58,22 @@ pub(super) fn answer(input: &placement::Input, plan: &Plan, node: NodeId) -> Val
         let rest = warnings.split_off(WARNINGS_MAX - 1).len();
         warnings.push(format!(
             "{rest} more tasks stop in {minutes} minutes, because no other node can run them"
+        ));
+    }
+    if !moved.is_empty() {
+        let names: Vec<String> = moved
+            .iter()
+            .take(WARNINGS_MAX)
+            .map(|slot| name(slot))
+            .collect();
+        let more = if moved.len() > names.len() {
+            " and more"
+        } else {
+            ""
+        };
+        warnings.push(format!(
+            "the data of {}{more} moves to other nodes. Leave this machine on until that is done: see shoal volume ls",
+            names.join(", ")
         ));
     }
     json!(warnings)
@@ -84,7 +118,7 @@ mod tests {
             ..placement::Input::default()
         };
         let plan = placement::plan(&input);
-        [first, second].map(|node| answer(&input, &plan, node))
+        [first, second].map(|node| answer(&input, &plan, node, &BTreeSet::new()))
     }
 
     #[test]

@@ -25,7 +25,9 @@ use crate::{
     },
     balancing,
     cli::ProfileChoice,
-    descriptors, resolvers,
+    descriptors,
+    moving::Mover,
+    resolvers,
     sites::{self, SiteTroubles},
     store::advertised,
 };
@@ -43,6 +45,7 @@ pub(super) struct Frontend {
     pub(super) addresses: OwnAddresses,
     pub(super) facts: NodeFacts,
     pub(super) balancer: Balancer,
+    pub(super) mover: Mover,
     pub(super) site_troubles: watch::Receiver<SiteTroubles>,
     pub(super) shown: Shown,
     pub(super) requests: Requests,
@@ -101,14 +104,27 @@ impl Start {
             self.args.data_dir.clone(),
             endpoint.local_addr(),
         );
-        let (handle, requests) =
-            self.connect_api(machine, &shown, logs.clone(), &balancer, virtual_addresses);
+        let mover = Mover::new(
+            self.engine.client(),
+            endpoint.clone(),
+            view.clone(),
+            stop.child_token(),
+        );
+        let (handle, requests) = self.connect_api(
+            machine,
+            &shown,
+            logs.clone(),
+            &balancer,
+            &mover,
+            virtual_addresses,
+        );
         handle.history.clone().start(view, stop.child_token());
         let secret = self.identity.secret.clone();
         let site_troubles = sites::start(&handle, secret, certificates, &stop);
         let api = tokio::spawn(server.run(handle.clone(), stop.clone(), balancer.resting()));
         let receivers = StreamReceivers {
             balancer: balancer.clone(),
+            mover: mover.clone(),
             credentials: self.credentials.clone(),
             logs,
         };
@@ -121,6 +137,7 @@ impl Start {
             addresses,
             facts,
             balancer,
+            mover,
             site_troubles,
             shown,
             requests,
@@ -137,6 +154,7 @@ impl Start {
         shown: &Shown,
         logs: Logs,
         balancer: &Balancer,
+        mover: &Mover,
         virtual_addresses: VirtualAddresses,
     ) -> (Handle, Requests) {
         let (orders, order_queue) = mpsc::channel(QUEUE);
@@ -152,6 +170,7 @@ impl Start {
             virtual_addresses,
             traffic: balancer.traffic(),
             site_tasks: Arc::new(balancer.clone()),
+            volumes: Arc::new(mover.clone()),
             opened: balancer.opened(),
             history: History::new(),
             engine: self.engine.client(),

@@ -41,6 +41,7 @@ use crate::{
     addresses::{OwnAddresses, SeenBy},
     api::{NodeState, Reach},
     balancing::{Guests, PortTroubles},
+    moving::Mover,
     runtime::EventReceiver,
     systemd::Systemd,
 };
@@ -64,6 +65,7 @@ pub(super) struct Owner {
     pub(super) tasks: TaskThread,
     pub(super) files: Arc<TaskFiles>,
     pub(super) balancer: Balancer,
+    pub(super) mover: Mover,
     pub(super) systemd: Systemd,
     pub(super) hostname: String,
     pub(super) view: watch::Sender<Arc<ClusterView>>,

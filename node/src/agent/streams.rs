@@ -1,5 +1,5 @@
-//! Passes the streams that other nodes open to the balancer, the credentials or the logs. They bypass the peer's
-//! owner, which must stay free for the members' own messages.
+//! Passes the streams that other nodes open to the balancer, the mover, the credentials or the logs. They bypass the
+//! peer's owner, which must stay free for the members' own messages.
 
 use std::sync::Arc;
 
@@ -7,10 +7,12 @@ use shoal_net::{Endpoint, IncomingStream, Streams, balancer::Balancer};
 use tokio_util::sync::CancellationToken;
 
 use super::{credentials::SharedCredentials, logs::Logs};
+use crate::moving::Mover;
 
 /// The receivers of streams.
 pub(super) struct StreamReceivers {
     pub(super) balancer: Balancer,
+    pub(super) mover: Mover,
     pub(super) credentials: Arc<SharedCredentials>,
     pub(super) logs: Logs,
 }
@@ -33,6 +35,9 @@ impl StreamReceivers {
                 recv,
             } = stream;
             let Some((send, recv)) = self.balancer.serve(from, &header, send, recv) else {
+                continue;
+            };
+            let Some((send, recv)) = self.mover.serve(from, &header, send, recv) else {
                 continue;
             };
             if let Some(send) = self.credentials.serve(from, &header, send) {

@@ -1,13 +1,16 @@
-//! `GET /shoal/v1/volumes`: the local volumes that the cluster knows.
+//! Answers the questions of the API about the local volumes that the cluster knows, and about their moves.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
+use shoal_membership::NodeId;
 use shoal_scheduler::{
+    observed::MoveStage,
     payload::VolumeHome,
+    reconcile::SlotKey,
     registry::{Registry, kind},
     view::{ClusterView, NodeStatus},
-    volume::KnownVolume,
+    volume::{KnownMove, KnownVolume},
 };
 
 use crate::api::rfc3339;
@@ -16,7 +19,12 @@ use crate::api::rfc3339;
 type Place = (String, String, String);
 
 /// The volumes as JSON.
-pub(super) fn answer(view: &ClusterView, registry: &Registry, volumes: &[KnownVolume]) -> Value {
+pub(super) fn answer(
+    view: &ClusterView,
+    registry: &Registry,
+    volumes: &[KnownVolume],
+    moves: &[KnownMove],
+) -> Value {
     let first_uses = first_uses(registry);
     let object = |volume: &KnownVolume| {
         let (id, slot) = (volume.node.to_string(), volume.slot.to_string());
@@ -30,10 +38,38 @@ pub(super) fn answer(view: &ClusterView, registry: &Registry, volumes: &[KnownVo
             "Slot": slot,
             "IsLeft": volume.is_left,
             "IsDown": node.is_some_and(|node| node.status == NodeStatus::Down),
+            "Move": move_of((volume.service_id, volume.slot), moves).filter(|_| !volume.is_left),
             "FirstUsedAt": first_uses.get(&place).map(|at| rfc3339(*at)),
         })
     };
     volumes.iter().map(object).collect()
+}
+
+/// The data of a slot as JSON. `data`: the node that has it, and the volumes that would move with it.
+pub(super) fn of_slot(
+    slot: SlotKey,
+    data: Option<(NodeId, Vec<String>)>,
+    moves: &[KnownMove],
+) -> Value {
+    let (node, volumes) = data.unzip();
+    json!({
+        "NodeID": node.map(|node| node.to_string()),
+        "Volumes": volumes,
+        "Move": move_of(slot, moves),
+    })
+}
+
+fn move_of(slot: SlotKey, moves: &[KnownMove]) -> Option<Value> {
+    let found = moves
+        .iter()
+        .find(|one| (one.report.service, one.report.slot) == slot)?;
+    Some(json!({
+        "Order": found.report.order,
+        "Message": found.words,
+        "HasFailed": found.report.stage == MoveStage::Failed,
+        "BytesDone": found.report.bytes_done,
+        "Bytes": found.report.bytes,
+    }))
 }
 
 /// When each node first used its volume for a slot. If several services have used the volume, the earliest time counts.
@@ -45,6 +81,7 @@ fn first_uses(registry: &Registry) -> BTreeMap<Place, Duration> {
         let Some(((home, _), slot)) = home.zip(key.name.split('.').nth(1)) else {
             continue;
         };
+        let home = home.after_move();
         let first = home.first_used_at.map(Duration::from_millis);
         let at = first.unwrap_or_else(|| signed.write.stamp.as_wall());
         for volume in home.volumes() {
@@ -58,7 +95,7 @@ fn first_uses(registry: &Registry) -> BTreeMap<Place, Duration> {
 
 #[cfg(test)]
 mod tests {
-    use shoal_membership::{ClusterId, NodeId, SecretKey};
+    use shoal_membership::{ClusterId, SecretKey};
     use shoal_scheduler::{
         registry::Key,
         task::{ServiceId, Slot},
@@ -93,7 +130,7 @@ mod tests {
         let mut machine = node(2);
         machine.status = NodeStatus::Down;
         view.nodes = [(nodes[0], node(1)), (nodes[1], machine)].into();
-        let answer = answer(&view, &registry, &volumes);
+        let answer = answer(&view, &registry, &volumes, &[]);
         assert_eq!(answer[0]["IsDown"], false);
         assert_eq!(answer[1]["IsDown"], true);
         assert_eq!(answer[0]["FirstUsedAt"], "1970-01-01T00:01:00.000000000Z");

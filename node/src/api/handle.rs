@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
     history::History, log_source::LogSource, reach::Reach, site_tasks::SiteTasks,
-    standing_token::StandingToken, version::ApiVersion,
+    standing_token::StandingToken, version::ApiVersion, volume_source::VolumeSource,
 };
 use crate::{
     addresses::Advertise,
@@ -47,6 +47,8 @@ pub struct Handle {
     pub(crate) traffic: TrafficCounters,
     /// Connects to the tasks behind websites.
     pub(crate) site_tasks: Arc<dyn SiteTasks>,
+    /// Asks machines about their volumes.
+    pub(crate) volumes: Arc<dyn VolumeSource>,
     /// Recent events.
     pub(crate) history: History,
     /// The local engine.
@@ -201,6 +203,15 @@ pub enum Question {
     /// The local volumes of all services, and those that removed services have left.
     Volumes {
         /// Receives the list.
+        reply: oneshot::Sender<Answer>,
+    },
+    /// Which node has the data of a slot, and whether the data moves.
+    Data {
+        /// The service.
+        service: ServiceId,
+        /// The slot.
+        slot: Slot,
+        /// Receives the answer.
         reply: oneshot::Sender<Answer>,
     },
 }

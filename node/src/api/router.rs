@@ -12,7 +12,7 @@ use super::{
     handle::Handle,
     headers, held_back, info, init_join, local_names, logs, networks, nodes, partitions, ping,
     planned, readiness, service_orders, services, shoal, streams, swarm, system_version, tasks,
-    versioned_path, volumes, voters,
+    versioned_path, volume_list, volume_moves, volumes, voters,
 };
 
 /// The whole API. Cancelling `stop` ends answers that could go on forever, such as followed logs.
@@ -114,7 +114,14 @@ fn shoal_routes() -> Router<Handle> {
         .route("/traffic", get(shoal::traffic))
         .route("/why/{service}", get(shoal::why))
         .route("/why/{service}/{slot}", get(shoal::why_slot))
-        .route("/volumes", get(volumes::list))
+        .route("/volumes", get(volume_list::list))
+        .route(
+            "/volumes/move",
+            get(volume_moves::inspect)
+                .post(volume_moves::order)
+                .delete(volume_moves::cancel),
+        )
+        .route("/volumes/move/plan", get(volume_moves::plan))
         .route("/volumes/release", post(volumes::release))
         .route("/volumes/adopt", post(volumes::adopt))
         .route("/voters", get(voters::list))

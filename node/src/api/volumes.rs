@@ -1,4 +1,5 @@
-//! `/shoal/v1/volumes`: which node has the data of which slot. Docker's requests about volumes go to the local engine.
+//! Removes volumes, and gives them to slots or takes them away. Docker's other requests about volumes go to the local
+//! engine.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use shoal_scheduler::{
     spec::ServiceSpec,
     task::TaskState,
     view::ClusterView,
-    volume::{self, SERVICE_LABEL},
+    volume,
 };
 
 use super::{
@@ -22,69 +23,13 @@ use super::{
     handle::{Handle, NodeState, Question},
     lookup::{self, Purpose},
     orders::{Concern, ask, carry_out, receipt_headers},
-    query::{ClientVersion, Id, Parameters},
+    query::{Id, Parameters},
     shoal::read_slot,
 };
 use crate::runtime::docker::EngineRefusal;
 
-/// The engine's list of the volumes that Shoal has created. The filter is `{"label":["shoal.service"]}`.
-const ON_ENGINE: &str = "/volumes?filters=%7B%22label%22%3A%5B%22shoal.service%22%5D%7D";
-
-/// `GET /shoal/v1/volumes`: the local volumes that belong to slots, and those that were left behind. If a slot has
-/// moved to another node without its volume, only the engine of the old node knows the volume. So only the old node
-/// lists it.
-pub(super) async fn list(
-    State(handle): State<Handle>,
-    ClientVersion(client_version): ClientVersion,
-) -> Result<Response, ApiError> {
-    let known = ask(&handle, |reply| Question::Volumes { reply }).await?;
-    let Value::Array(mut volumes) = known else {
-        return body::json(&known);
-    };
-    let here: Option<Value> = engine_proxy::ask(&handle, client_version, ON_ENGINE).await;
-    let here = here.and_then(|mut answer| answer.get_mut("Volumes").map(Value::take));
-    let view = handle.view.borrow().clone();
-    let here = here.iter().filter_map(Value::as_array).flatten();
-    let others = here.filter_map(|volume| left_here(&view, volume, &volumes));
-    let others: Vec<Value> = others.collect();
-    volumes.extend(others);
-    body::json(&volumes)
-}
-
-/// A volume of this node's engine, if no slot uses it and it is not among the known ones.
-fn left_here(view: &ClusterView, volume: &Value, known: &[Value]) -> Option<Value> {
-    let name = volume["Name"].as_str()?;
-    let service = volume["Labels"][SERVICE_LABEL].as_str()?;
-    let me = view.this_node.to_string();
-    let is_known = known.iter().any(|one| {
-        // The known name may be a template, such as `data-{{.Task.Slot}}`.
-        let is_template = one["Name"].as_str().is_some_and(|name| name.contains("{{"));
-        let is_it = one["Name"] == name || (is_template && one["Service"] == service);
-        one["NodeID"] == me.as_str() && is_it
-    });
-    // The volumes of a global service belong to no slot, nor do those that a service only reads.
-    let mut services = view.services.values();
-    let is_used = services.any(|one| {
-        let mut mounts = one.spec.container().mounts.iter();
-        let is_read = mounts.any(|mount| mount.read_only && mount.source == name);
-        one.spec.name == service && (one.spec.mode.is_global() || is_read)
-    });
-    let node = view.nodes.get(&view.this_node);
-    (!is_known && !is_used).then(|| {
-        json!({
-            "Name": name,
-            "NodeID": me,
-            "Node": node.map_or(me.as_str(), |node| node.hostname.as_str()),
-            "Service": service,
-            "Slot": null,
-            "IsLeft": true,
-            "FirstUsedAt": volume["CreatedAt"],
-        })
-    })
-}
-
 /// The name that a known volume has on its engine.
-fn name_on_engine(known: &Value) -> String {
+pub(super) fn name_on_engine(known: &Value) -> String {
     let [name, service, slot, node] =
         ["Name", "Service", "Slot", "Node"].map(|key| known[key].as_str().unwrap_or_default());
     volume::name_on_engine(name, service, slot, node)
@@ -92,7 +37,7 @@ fn name_on_engine(known: &Value) -> String {
 
 /// Whether a known volume may have this name on its engine. If the name has a template that only a task can fill in,
 /// the text before the template counts.
-fn may_be_named(known: &Value, volume: &str) -> bool {
+pub(super) fn may_be_named(known: &Value, volume: &str) -> bool {
     let name = name_on_engine(known);
     match name.split_once("{{") {
         None => name == volume,
@@ -269,12 +214,12 @@ pub(super) async fn adopt(
     carry_out_and_answer(&handle, order, concern).await
 }
 
-async fn carry_out_and_answer(
+pub(super) async fn carry_out_and_answer(
     handle: &Handle,
     order: Order,
     concern: Concern,
 ) -> Result<Response, ApiError> {
     let receipt = carry_out(handle, order, concern).await?;
-    let answer = body::json(&json!({ "Warnings": receipt.warnings }))?;
+    let answer = body::json(&json!({ "ID": receipt.id, "Warnings": receipt.warnings }))?;
     Ok((receipt_headers(&receipt), answer).into_response())
 }

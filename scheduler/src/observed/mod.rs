@@ -3,12 +3,14 @@
 //! Each record has one writer, the node that it is about. The node signs the record and always publishes it whole.
 //! A record with a later (incarnation, sequence) replaces an earlier one, so records merge in any order without clocks.
 
+mod moves;
 mod signed;
 mod status;
 
 use std::sync::Arc;
 
 use imbl::OrdMap;
+pub use moves::{MOVES_MAX, MoveReport, MoveStage};
 use shoal_membership::{NodeId, Signature, codec::Unknown, numbered};
 pub use signed::{PlainVerifier, Verifier};
 pub use status::{
@@ -45,6 +47,8 @@ impl Topic {
     pub const CONFIRMED: Self = Self(5);
     /// A list of [`Guest`].
     pub const GUESTS: Self = Self(6);
+    /// A list of [`MoveReport`].
+    pub const MOVES: Self = Self(7);
 }
 
 /// A node's report about one topic.

@@ -16,7 +16,8 @@ use crate::{
     placement,
     registry::{Key, Signed, SignedBytes},
     spec::ServiceSpec,
-    task::{FileId, TaskId, TaskReport},
+    task::{FileId, ServiceId, TaskId, TaskReport},
+    volume::MovedVolume,
 };
 
 /// A request, a result or news for the driver.
@@ -98,6 +99,13 @@ pub enum Effect {
     Stop(TaskId),
     /// Removes what is left of a task that has ended.
     Remove(TaskId),
+    /// Copies volumes to another node. The driver replies with `Input::Copy`, until the copy is done or has failed.
+    Copy(Box<VolumeCopy>),
+    /// Ends a copy that is under way. What the other node has received stays there for the next attempt.
+    CancelCopy(Ticket),
+    /// Another node is about to become the home of these volumes. The driver must mark them as outdated copies. Only such
+    /// copies may be replaced when the data moves back.
+    Outdated(Vec<MovedVolume>),
     /// The nodes from which the driver must accept connections from now on, and those that it must refuse.
     Trust {
         /// The ids and keys of all members.
@@ -215,6 +223,24 @@ pub struct TaskStart {
     /// The service's lease, if the task may run only with one. The task must have ended before the lease ends, even if
     /// the agent is dead. `Effect::Extend` moves the end.
     pub lease: Option<Hold>,
+}
+
+/// A request to copy volumes of this node to another node.
+#[derive(Clone, Debug)]
+pub struct VolumeCopy {
+    /// The ticket for the replies.
+    pub ticket: Ticket,
+    /// The node that gets the copies.
+    pub to: NodeId,
+    /// The volumes.
+    pub volumes: Vec<MovedVolume>,
+    /// The services whose tasks move along. The other node must fetch their images.
+    pub services: Vec<ServiceId>,
+    /// The maximum rate, in bytes per second. 0: no limit.
+    pub rate_max: u64,
+    /// Whether the tasks have stopped. Then the copies must be exact, on the other node's disk, and ready for tasks.
+    /// Otherwise no task may find them there.
+    pub is_last: bool,
 }
 
 /// The data that a new member needs to connect to the cluster.

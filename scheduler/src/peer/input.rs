@@ -12,6 +12,7 @@ use crate::{
     placement::Plan,
     task::{FileId, TaskAddress, TaskId, TaskPort, TaskState},
     view::NodeFacts,
+    volume::CopyNews,
 };
 
 /// Identifies a request, so that its answer can be matched to it. The side that asks chooses the number. Peers
@@ -163,6 +164,13 @@ pub enum Input {
     },
     /// A task of this node has changed.
     Task(TaskChange),
+    /// News about an `Effect::Copy`.
+    Copy {
+        /// The ticket from `Effect::Copy`.
+        ticket: Ticket,
+        /// The news.
+        news: CopyNews,
+    },
     /// The machine's addresses have changed. These replace all earlier ones.
     Addresses(Vec<std::net::SocketAddr>),
     /// The machine's wall clock was set.

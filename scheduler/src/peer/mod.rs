@@ -47,7 +47,7 @@ mod snapshot;
 mod viewing;
 
 pub use config::{Adopted, Config, Memory, Timing};
-pub use effect::{Batch, Effect, JoinDenied, MembershipCheck, TaskStart, Welcome};
+pub use effect::{Batch, Effect, JoinDenied, MembershipCheck, TaskStart, VolumeCopy, Welcome};
 pub use input::{Input, TaskChange, Ticket};
 pub use outbox::rumours::fanout;
 pub use queues::Queue;
@@ -221,6 +221,9 @@ impl Peer {
             }
             Input::Sealed { secret, keys } => sealing::sealed(&known.desired, out, secret, keys),
             Input::Task(change) => self.running.task_changed(known, out, change),
+            Input::Copy { ticket, news } => {
+                self.running.moves.hear(&mut known.revisions, ticket, news)
+            }
             Input::Addresses(addresses) => {
                 introducing::own_addresses_changed(&mut known.nodes, &known.clock, addresses)
             }

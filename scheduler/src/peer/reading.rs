@@ -1,4 +1,6 @@
 //! Methods with which drivers read the state of a peer.
+//!
+//! This file is over 400 lines because only a few files may have methods of `Peer`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +15,10 @@ use super::{
     knowledge::desired::{catalog::cluster_key, files::File},
     leases,
     members::{swim, tokens},
-    orders::{file, volume::listing},
+    orders::{
+        file,
+        volume::{group::Group, listing, moving},
+    },
     outbox::write_requests,
     planning::{clients, placing, sealing},
     replication::{answering, calls, sync},
@@ -28,7 +33,7 @@ use crate::{
     task::{FileId, ServiceId, Slot},
     update::Stage,
     view::{ClusterView, NodeView, VotersView},
-    volume::KnownVolume,
+    volume::{KnownMove, KnownVolume},
 };
 
 impl Peer {
@@ -312,6 +317,30 @@ impl Peer {
     #[must_use]
     pub fn volumes(&self) -> Vec<KnownVolume> {
         listing::volumes(&self.known)
+    }
+
+    /// The moves of data that are under way or wait, or have failed a short time ago.
+    #[must_use]
+    pub fn moves(&self) -> Vec<KnownMove> {
+        let homes = self.known.desired.catalog.homes();
+        let moves = homes.filter_map(|(slot, _)| moving::move_of(&self.known, &slot));
+        moves.collect()
+    }
+
+    /// The node that has a slot's data, and the names of the volumes that would move with the slot. `None`: the slot has
+    /// no data.
+    #[must_use]
+    pub fn data_of(&self, service: ServiceId, slot: Slot) -> Option<(NodeId, Vec<String>)> {
+        let (desired, slot) = (&self.known.desired, (service, slot));
+        let node = desired.catalog.home(&slot)?.node.parse().ok()?;
+        let group = Group::of(desired, &slot).map(|group| group.volumes.into_keys().collect());
+        Some((node, group.unwrap_or_default()))
+    }
+
+    /// The slots whose data would move to other nodes if this node were drained.
+    #[must_use]
+    pub fn movable_from(&self, node: NodeId) -> BTreeSet<(ServiceId, Slot)> {
+        moving::movable_from(&self.known, node)
     }
 
     /// Whether [`Self::view`] may return something else than at its last call.

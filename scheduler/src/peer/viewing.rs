@@ -13,6 +13,7 @@ use shoal_membership::{NodeId, PublicKey};
 use super::{
     Knowledge,
     knowledge::desired::{catalog::Node, files::File, service::Service},
+    orders::volume::moving,
 };
 use crate::{
     payload::NetworkRecord,
@@ -216,8 +217,13 @@ pub(super) fn pending_slots(known: &Knowledge) -> Vec<PendingSlot> {
         .cloned()
         .chain(known.delayed_slots())
         .collect();
-    // The reasons contain names and texts of other nodes.
     for slot in &mut pending {
+        if let Some(reason) =
+            moving::reason_for_pending(known, &(slot.service, slot.slot), &slot.reason)
+        {
+            slot.reason = reason;
+        }
+        // The reasons contain names and texts of other nodes.
         if slot.reason.contains(char::is_control) {
             slot.reason = harmless(&slot.reason);
         }

@@ -64,6 +64,9 @@ pub mod kind {
     /// slot. If another node writes the entry, the name has another dot and the id of the home's node at its end.
     /// Managers do this for demoted nodes, and when a user gives a slot a volume that is left on a node.
     pub const VOLUME_HOME: &str = "volume-home";
+    /// A user's order to move a slot with its data to another node. The node that has the data removes the entry when
+    /// the move is over. Name: as for a volume home, without a node.
+    pub const VOLUME_MOVE: &str = "volume-move";
     /// The outcome of an update. Name: the service's id, a dot, the update's id, a dot, and a word:
     /// see [`Finding`](crate::update::Finding).
     pub const UPDATE: &str = "update";

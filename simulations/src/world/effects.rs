@@ -63,6 +63,9 @@ impl World {
             Effect::Remove(id) => {
                 self.machines[index].tasks.remove(&id);
             }
+            Effect::Copy(copy) => self.begin_copy(index, copy),
+            Effect::CancelCopy(_) => self.machines[index].copying = None,
+            Effect::Outdated(volumes) => self.mark_outdated(index, &volumes),
             Effect::Addresses { node, addresses } => {
                 self.machines[index].disk.keep_addresses(node, addresses);
             }

@@ -112,12 +112,15 @@ impl World {
                     if let Some(task) = self.machines[index].tasks.get_mut(&id) {
                         task.is_running = true;
                     }
+                    self.write_data(index, id);
                     self.report(index, id, state, "", None);
                 }
             },
             _ => {
-                task.is_running = false;
                 task.is_over |= state == TaskState::Complete;
+                if std::mem::take(&mut task.is_running) {
+                    self.write_data(index, id);
+                }
                 let exit_code = (state == TaskState::Complete).then_some(0);
                 self.report(index, id, state, "", exit_code);
             }

@@ -83,7 +83,8 @@ fn a_slot_waits_for_the_machine_with_its_data_and_runs_there_when_it_returns() {
 
 #[test]
 fn an_update_does_not_wait_for_a_slot_whose_machine_is_drained() {
-    let mut world = World::cluster(3, Profile::Lan, 6);
+    // The only other machine has a volume with the same name, so the data can't move there.
+    let mut world = World::cluster(2, Profile::Lan, 6);
     database(&mut world, 2, "home");
     let before = places(&world);
     world.run_for(SECOND * 10);

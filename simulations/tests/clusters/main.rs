@@ -39,3 +39,4 @@ mod stolen;
 mod stores;
 mod tokens;
 mod updates;
+mod volume_moves;

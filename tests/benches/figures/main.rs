@@ -8,6 +8,7 @@
 //!
 //! With `--containers`, it measures only idle agents on machines with a container engine: first without containers, and
 //! then with 100 containers on one network. This needs root and everything that `tests/lab check` asks for.
+//! With `--volumes`, it measures moves of containers and their volumes on such machines.
 
 #![allow(
     missing_docs,
@@ -16,6 +17,7 @@
 )]
 
 mod idle;
+mod volumes;
 
 use std::{
     fs,
@@ -49,6 +51,9 @@ fn main() {
     println!("| what | figure |\n|---|---|");
     if std::env::args().any(|argument| argument == "--containers") {
         return idle_with_containers(idle);
+    }
+    if std::env::args().any(|argument| argument == "--volumes") {
+        return volumes::measure();
     }
     deploying_and_healing(cuts);
     moving(cuts);

@@ -30,7 +30,13 @@ fn the_commands_of_the_readme_and_then_of_the_book_work() {
     };
     follow(&mut machines, "README.md");
     machines.wait_until_all_ready();
-    for page in ["installing", "coming-from-swarm", "compose", "placement"] {
+    for page in [
+        "installing",
+        "coming-from-swarm",
+        "compose",
+        "placement",
+        "your-data",
+    ] {
         follow(&mut machines, &format!("docs/src/{page}.md"));
     }
     // An update waits after each of its steps, so fewer tasks take less time.

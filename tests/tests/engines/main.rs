@@ -33,6 +33,7 @@ mod six;
 mod sources;
 mod task_addresses;
 mod updating;
+mod volume_moves;
 mod volumes;
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

@@ -146,9 +146,9 @@ fn data_here(view: &ClusterView, volumes: &[KnownVolume], hostname: &str) -> Opt
     }
     (!names.is_empty()).then(|| {
         format!(
-            "these tasks have their data on this machine, and would wait for it: {}. Save the data that you need, and \
-             leave with --force. To start the tasks elsewhere without the data, then type on another node: shoal node \
-             rm --force {hostname}",
+            "these tasks have their data on this machine, and would wait for it: {}. To move the data first: shoal \
+             node update --availability drain {hostname}. To give it up, leave with --force, and then type on another \
+             node: shoal node rm --force {hostname}",
             names.join(", ")
         )
     })

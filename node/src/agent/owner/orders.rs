@@ -93,7 +93,18 @@ impl Owner {
             }
             Question::Volumes { reply } => {
                 let known = self.peer.volumes();
-                let answer = volumes::answer(&view, self.peer.registry(), &known);
+                let answer =
+                    volumes::answer(&view, self.peer.registry(), &known, &self.peer.moves());
+                // The caller may be gone.
+                let _ = reply.send(Ok(answer));
+            }
+            Question::Data {
+                service,
+                slot,
+                reply,
+            } => {
+                let data = self.peer.data_of(service, slot);
+                let answer = volumes::of_slot((service, slot), data, &self.peer.moves());
                 // The caller may be gone.
                 let _ = reply.send(Ok(answer));
             }
@@ -115,8 +126,9 @@ impl Owner {
                 let _ = reply.send(self.peer.dry_run(orders));
             }
             Question::Drain { node, reply } => {
+                let movable = self.peer.movable_from(node);
                 tokio::task::spawn_blocking(move || {
-                    let answer = draining::answer(&input, &plan, node);
+                    let answer = draining::answer(&input, &plan, node, &movable);
                     // The caller may be gone.
                     let _ = reply.send(Ok(answer));
                 });

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use shoal_membership::NodeId;
 use shoal_net::{balancer::TrafficCounters, virtual_addresses::VirtualAddresses};
 use shoal_scheduler::{
     order::{Order, OrderError, Receipt, WriteConcern},
@@ -30,8 +31,12 @@ use super::sample::{node_id, sample_view};
 use super::super::{
     AgentInfo, EnterRequest, Handle, History, LeaveRequest, LogEvent, LogSource, LogTarget,
     NodeState, OrderRequest, Question, Reach, Server, Socket, StandingToken, site_tasks::SiteTasks,
+    volume_source::VolumeSource,
 };
-use crate::runtime::{BoxFuture, LogOptions, docker::EngineClient};
+use crate::{
+    moving::{Estimate, FoundVolume},
+    runtime::{BoxFuture, LogOptions, docker::EngineClient},
+};
 
 /// Tells the test which logs the server reads, each with the channel for its lines.
 type Openings = mpsc::UnboundedSender<(LogTarget, LogOptions, mpsc::Sender<LogEvent>)>;
@@ -52,6 +57,24 @@ struct NoListener;
 impl SiteTasks for NoListener {
     fn unanswered_port(&self, _: ServiceId) -> BoxFuture<'_, Option<u16>> {
         Box::pin(async { Some(3_000) })
+    }
+}
+
+/// No machine tells its volumes.
+struct NoVolumes;
+
+impl VolumeSource for NoVolumes {
+    fn on(&self, _: NodeId, _: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
+        Box::pin(async { None })
+    }
+
+    fn estimate(
+        &self,
+        _: NodeId,
+        _: NodeId,
+        _: Vec<String>,
+    ) -> BoxFuture<'_, Result<Estimate, String>> {
+        Box::pin(async { Ok(Estimate::default()) })
     }
 }
 
@@ -132,6 +155,7 @@ impl Fixture {
             virtual_addresses: VirtualAddresses::default(),
             traffic: TrafficCounters::of(2_048),
             site_tasks: Arc::new(NoListener),
+            volumes: Arc::new(NoVolumes),
             opened: watch::Sender::default().subscribe(),
             history: History::new(),
             view: seen,
@@ -275,7 +299,7 @@ async fn answer_questions(mut asked_questions: mpsc::Receiver<Question>) {
                 continue;
             }
             Question::Forecast { reply, .. } => (reply, json!({ "Steps": [] })),
-            Question::Voters { .. } => return,
+            Question::Voters { .. } | Question::Data { .. } => return,
         };
         let _ = reply.send(Ok(answer));
     }

@@ -109,9 +109,9 @@ pub(super) fn obey(view: &mut ClusterView, order: &Order) -> String {
             token.to_string()
         }
         Order::RemoveToken { id } => id.clone(),
-        Order::ReleaseVolume { service, .. } | Order::AdoptVolume { service, .. } => {
-            service.to_string()
-        }
+        Order::ReleaseVolume { service, .. }
+        | Order::AdoptVolume { service, .. }
+        | Order::MoveVolume { service, .. } => service.to_string(),
         Order::StartVoters { .. } | Order::UpdateVoters { .. } => view.cluster.to_string(),
     }
 }

@@ -194,7 +194,8 @@ fn volume_release_names_the_slot() {
 #[test]
 fn volumes_are_listed_and_adopted() {
     let volumes =
-        br#"[{"Name":"app_data","Node":"pi-2","Service":"app_db","Slot":"1","IsLeft":false,
+        br#"[{"Name":"app_data","Node":"pi-2","Service":"app_db","Slot":"1","IsLeft":false,"Bytes":3145728,
+            "Move":{"Message":"moving to pi-1: 40% copied"},
             "FirstUsedAt":"2026-11-19T10:00:00Z"},
         {"Name":"db_data","Node":"pi-3","Service":"db","Slot":"1","IsLeft":false,"IsDown":true,
             "FirstUsedAt":"2026-11-19T10:00:00Z"},
@@ -206,10 +207,10 @@ fn volumes_are_listed_and_adopted() {
         ("DELETE", "/volumes/old_data", 204, Vec::new()),
     ]);
     insta::assert_snapshot!(fake.run(&["volume", "ls"]).stdout, @r"
-    VOLUME NAME   NODE      SERVICE    STATE          FIRST USED
-    app_data      pi-2      app_db.1   in use         3 days ago
-    db_data       pi-3      db.1       node is down   3 days ago
-    old_data      pi-1      old_db     left behind    2 hours ago
+    VOLUME NAME   NODE      SERVICE    SIZE      FIRST USED    STATE
+    app_data      pi-2      app_db.1   3MiB      3 days ago    moving to pi-1: 40% copied
+    db_data       pi-3      db.1       -         3 days ago    node is down
+    old_data      pi-1      old_db     -         2 hours ago   left behind
     ");
     let ended = fake.run(&["volume", "adopt", "app_db", "1", "pi-1"]);
     assert_eq!(ended.stdout, "app_db.1\n", "{ended:?}");

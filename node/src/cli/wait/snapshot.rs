@@ -132,6 +132,7 @@ impl Snapshot {
         let slots: Vec<&Slot> = self.services.iter().flat_map(|s| &s.waiting).collect();
         let is_blocked = |slot: &&Slot| {
             !slot.reason.is_empty()
+                && !slot.reason.starts_with(shoal_scheduler::volume::MOVING)
                 && matches!(slot.state.as_str(), "pending" | "rejected" | "failed")
         };
         let missing: u64 = self.services.iter().map(ServiceSnapshot::missing).sum();
@@ -295,6 +296,11 @@ mod tests {
         assert_eq!(
             blocked.blocked().as_deref(),
             Some("web.2: pending: no suitable node")
+        );
+        let moving = task(2, 1, "running", "pending", "moving to pi-2: 99% copied");
+        assert_eq!(
+            snapshot(Value::Null, &[running.clone(), moving]).blocked(),
+            None
         );
         let starting = task(1, 1, "running", "starting", "");
         assert_eq!(snapshot(Value::Null, &[starting, pending]).blocked(), None);

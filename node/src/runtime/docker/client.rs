@@ -29,7 +29,7 @@ const REGISTRY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The local engine. On a node without one, all requests return nothing or an error.
 #[derive(Clone, Default)]
-pub struct EngineClient(Option<Arc<Shared>>);
+pub struct EngineClient(pub(super) Option<Arc<Shared>>);
 
 /// Why a request to the engine failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl EngineClient {
         Self(Some(shared))
     }
 
-    fn now(&self) -> Option<Docker> {
+    pub(super) fn now(&self) -> Option<Docker> {
         self.0.as_ref()?.engine.now()
     }
 
@@ -210,7 +210,7 @@ impl EngineClient {
     }
 }
 
-fn absent() -> EngineRefusal {
+pub(super) fn absent() -> EngineRefusal {
     EngineRefusal {
         status: 503,
         message: "this node has no container engine, or the engine does not answer".to_owned(),

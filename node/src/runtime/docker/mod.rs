@@ -10,6 +10,7 @@
 mod client;
 mod config;
 mod container_addresses;
+mod copy_mark;
 mod creating;
 mod credentials;
 mod ends;
@@ -22,6 +23,7 @@ mod images;
 mod labels;
 mod last_seen;
 mod leftovers;
+mod local_volumes;
 mod logs;
 mod monitor;
 mod mounts;
@@ -65,13 +67,13 @@ use tokio_util::{
     task::TaskTracker,
 };
 
-pub(crate) use self::labels::LAUNCH;
 pub use self::{
     client::{EngineClient, EngineRefusal},
     credentials::{CREDENTIALS_BYTES_MAX, CredentialSource, CredentialStore, Credentials},
     facts::EngineFacts,
     networks::NetworkSource,
 };
+pub(crate) use self::{copy_mark::CopyMark, labels::LAUNCH, local_volumes::LocalVolume};
 use self::{
     ends::Ends, engine::Engine, images::Images, networks::Networks, task_volumes::TaskVolumes,
     timeouts::EngineTimeouts, watchers::Shared,

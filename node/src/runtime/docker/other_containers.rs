@@ -70,12 +70,21 @@ pub(super) async fn other_containers(
     Some(others.map(name_of).collect())
 }
 
-fn name_of(container: ContainerSummary) -> String {
+pub(super) fn name_of(container: ContainerSummary) -> String {
     let names = container.names.unwrap_or_default();
     let name = names
         .first()
         .map(|name| name.trim_start_matches('/').to_owned());
     name.or(container.id).unwrap_or_default()
+}
+
+/// Whether a container mounts a volume, and only for reading.
+pub(super) fn only_reads(container: &ContainerSummary, volume: &str) -> bool {
+    let mounts = container.mounts.iter().flatten();
+    let mut mounts = mounts
+        .filter(|mount| mount.name.as_deref() == Some(volume))
+        .peekable();
+    mounts.peek().is_some() && mounts.all(|mount| mount.rw == Some(false))
 }
 
 /// Finds a running container that writes to a volume, and belongs to the Compose project or Swarm stack that created the
@@ -101,10 +110,7 @@ pub(super) async fn writer_of_project(
             .labels
             .as_ref()
             .is_some_and(|all| all.get(label) == Some(project) && !all.contains_key(labels::OWNER));
-        let mut mounts = user.mounts.iter().flatten();
-        let only_reads = mounts
-            .any(|mount| mount.name.as_ref() == Some(&volume.name) && mount.rw == Some(false));
-        is_of_project && !only_reads
+        is_of_project && !only_reads(user, &volume.name)
     };
     Ok(users.into_iter().find(is_writer).map(name_of))
 }

@@ -2,7 +2,7 @@
 //!
 //! The engine itself would create missing volumes without Shoal's label, and use any existing one.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, path::Path};
 
 use bollard::{
     Docker,
@@ -13,7 +13,7 @@ use shoal_scheduler::{
     volume::{self, ExistingVolume, SERVICE_LABEL, VolumeUse},
 };
 
-use super::{config::Container, error::EngineError, other_containers, watcher::Watcher};
+use super::{CopyMark, config::Container, error::EngineError, other_containers, watcher::Watcher};
 use crate::runtime::Launch;
 
 /// How a new task uses a volume.
@@ -35,6 +35,7 @@ struct WantedVolume {
     name: String,
     labels: HashMap<String, String>,
     usage: Usage,
+    is_written: bool,
 }
 
 impl WantedVolume {
@@ -77,6 +78,7 @@ fn wanted_volumes(spec: &ServiceSpec, made: &Container) -> Vec<WantedVolume> {
             name: made.source.clone().unwrap_or_default(),
             labels: labels.into_iter().flatten().chain(label).collect(),
             usage,
+            is_written: !mount.read_only,
         })
     });
     wanted.collect()
@@ -104,6 +106,14 @@ impl Watcher {
                 }
                 Some(_) => {}
                 None => self.check_missing(&wanted)?,
+            }
+            if let Some(found) = found.as_ref().filter(|_| wanted.is_written) {
+                CopyMark::remove(Path::new(&found.mountpoint)).map_err(|error| {
+                    let name = &found.name;
+                    EngineError::Refused(format!(
+                        "can't record that volume {name} is in use: {error}"
+                    ))
+                })?;
             }
             // Another task may find the new volume as soon as it exists. So this comes first.
             if wanted.usage == Usage::Data {
@@ -168,9 +178,11 @@ impl Watcher {
         let writer = self.launch.writers.get(&wanted.source);
         // If this volume is new, the recorded writer wrote to an earlier volume with this name.
         let writer = writer.filter(|_| !self.shared.volumes.is_new(&wanted.name));
+        // Even if Shoal has not created the volume, a copy that a move has left is old data of a service.
+        let copy = CopyMark::of(Path::new(&found.mountpoint));
         let existing = ExistingVolume {
             source: &wanted.source,
-            service: label(SERVICE_LABEL),
+            service: label(SERVICE_LABEL).or(copy.as_ref().map(|copy| copy.service.as_str())),
             stack: label(ServiceSpec::STACK_LABEL),
             writer: writer.map(String::as_str),
             is_shared: self.shared.volumes.is_shared(&wanted.name),

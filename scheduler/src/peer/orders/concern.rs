@@ -88,7 +88,7 @@ impl Waiting {
                 concern,
             ),
             Origin::Join { ticket } => (Waiter::Join { ticket }, WriteConcern::One),
-            Origin::Machine { .. } => return,
+            Origin::Machine { .. } | Origin::Handover => return,
         };
         let write = Unconfirmed {
             waiter,

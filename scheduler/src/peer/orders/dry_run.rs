@@ -44,6 +44,7 @@ fn apply(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<Vec<St
         }
         Order::CreateService { .. }
         | Order::RemoveService { .. }
+        | Order::MoveVolume { .. }
         | Order::CreateNetwork { .. }
         | Order::CreateFile(_) => order,
         _ => {

@@ -36,7 +36,7 @@ use crate::{
     registry::{Key, WRITE_BYTES_MAX},
 };
 use draft::Draft;
-use volume::adopting;
+use volume::{adopting, moving};
 
 /// The maximum size of a write without its payload, in bytes: key, clock and signature.
 const OVERHEAD_BYTES: usize = 64 * 1024;
@@ -91,6 +91,13 @@ impl Outbox {
             WriteRequest::Machine { key, payload } => {
                 let writes = vec![(key.clone(), payload.clone())];
                 self.write(known, writes, Origin::Machine { key, payload });
+            }
+            WriteRequest::Handover { homes, to } => {
+                let writes = moving::handover(&known.desired, &homes, to);
+                writes.iter().for_each(|(key, _)| self.drop_finding(key));
+                if !writes.is_empty() {
+                    self.write(known, writes, Origin::Handover);
+                }
             }
         }
     }
@@ -164,6 +171,12 @@ fn draft_order(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<
             node,
             force,
         } => adopting::draft_adoption(known, (service, slot), node, force),
+        Order::MoveVolume {
+            service,
+            slot,
+            node,
+            rate_max,
+        } => moving::draft_move(known, out, (service, slot), node, rate_max),
         Order::ForgetVolume { node, volume } => {
             volume::draft_forgetting(&known.desired, node, &volume)
         }

@@ -1,7 +1,9 @@
 //! Orders about local volumes, and the volumes that removed services leave.
 
 pub(super) mod adopting;
+pub(in crate::peer) mod group;
 pub(in crate::peer) mod listing;
+pub(in crate::peer) mod moving;
 pub(in crate::peer) mod ownership;
 pub(super) mod renaming;
 pub(super) mod sharing;

@@ -1,6 +1,6 @@
 //! Publishes the records of this node: its tasks, the slots that it refuses, its status, the members that it can't
-//! reach, the ports on which it can't listen, and the containers that people run by hand. Each record replaces the last
-//! one on its topic.
+//! reach, the ports on which it can't listen, the containers that people run by hand, and the data that it moves. Each
+//! record replaces the last one on its topic.
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
@@ -9,8 +9,8 @@ use shoal_membership::codec;
 use super::Outbox;
 use crate::{
     observed::{
-        GUESTS_MAX, Guest, PORTS_MAX, Phase, PortTrouble, RECORD_BYTES_MAX, REFUSALS_MAX, Record,
-        Refusal, Status, Topic,
+        GUESTS_MAX, Guest, MOVES_MAX, MoveReport, PORTS_MAX, Phase, PortTrouble, RECORD_BYTES_MAX,
+        REFUSALS_MAX, Record, Refusal, Status, Topic,
     },
     peer::{
         Knowledge,
@@ -32,6 +32,7 @@ pub(crate) struct Publisher {
     apart: bool,
     ports: bool,
     guests: bool,
+    moves: bool,
     last: Option<Duration>,
     /// Topics on which this node has more to report than one record can hold. Other nodes don't see everything then.
     is_beyond: BTreeSet<Topic>,
@@ -48,8 +49,9 @@ impl Publisher {
             apart: false,
             // Without a record, other nodes assume that this node can listen on all published ports.
             ports: false,
-            // Without a record, other nodes assume that there are none.
+            // Without a record, other nodes assume that there are none of these two.
             guests: false,
+            moves: false,
             last: None,
             is_beyond: BTreeSet::new(),
         }
@@ -73,8 +75,13 @@ impl Publisher {
     }
 
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        let is_due =
-            self.tasks || self.refusals || self.status || self.apart || self.ports || self.guests;
+        let is_due = self.tasks
+            || self.refusals
+            || self.status
+            || self.apart
+            || self.ports
+            || self.guests
+            || self.moves;
         is_due.then(|| {
             self.last
                 .map_or(Duration::ZERO, |at| at.saturating_add(PACE))
@@ -91,6 +98,7 @@ impl Outbox {
             apart: !contact.apart.said().is_empty(),
             ports: !nodes.ports.is_empty(),
             guests: !nodes.guests.is_empty(),
+            moves: !nodes.moves.is_empty(),
             ..Publisher::all()
         };
     }
@@ -145,6 +153,9 @@ impl Outbox {
         }
         if std::mem::take(&mut self.publisher.guests) {
             self.publish(known, Topic::GUESTS, codec::encode(&known.nodes.guests));
+        }
+        if std::mem::take(&mut self.publisher.moves) {
+            self.publish(known, Topic::MOVES, codec::encode(&known.nodes.moves));
         }
     }
 
@@ -244,6 +255,21 @@ pub(crate) fn guests_changed(
     if nodes.guests != guests {
         nodes.guests = guests;
         out.publisher.guests = true;
+        revisions.shown += 1;
+    }
+}
+
+/// Stores the reports about the data that this node moves. If they have changed, they will be published.
+pub(crate) fn moves_changed(
+    nodes: &mut Nodes,
+    revisions: &mut Revisions,
+    out: &mut Outbox,
+    mut moves: Vec<MoveReport>,
+) {
+    moves.truncate(MOVES_MAX);
+    if nodes.moves != moves {
+        nodes.moves = moves;
+        out.publisher.moves = true;
         revisions.shown += 1;
     }
 }

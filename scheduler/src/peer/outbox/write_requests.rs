@@ -4,7 +4,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use shoal_membership::PublicKey;
+use shoal_membership::{NodeId, PublicKey};
 
 use super::Outbox;
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
         Input, JoinDenied, Ticket,
         knowledge::{Desired, Nodes},
     },
+    reconcile::SlotKey,
     registry::{Key, Signed},
 };
 
@@ -36,6 +37,8 @@ pub(crate) enum Origin {
         key: Key,
         payload: Option<Vec<u8>>,
     },
+    /// The end of a move. If it fails, `running/moves.rs` requests it again.
+    Handover,
 }
 
 /// A request that becomes a write if it is accepted.
@@ -56,6 +59,12 @@ pub(crate) enum WriteRequest {
     Machine {
         key: Key,
         payload: Option<Vec<u8>>,
+    },
+    /// Another node has exact copies of volumes, and becomes their home. All homes change in one write to the disk.
+    Handover {
+        /// The slots under which the homes are recorded.
+        homes: Vec<SlotKey>,
+        to: NodeId,
     },
 }
 
@@ -150,6 +159,7 @@ impl Outbox {
             WriteRequest::Machine { key, .. } => {
                 tracing::warn!(%key, "the queue of writes is full: dropping a finding of this node");
             }
+            WriteRequest::Handover { .. } => {}
         }
     }
 
@@ -179,6 +189,21 @@ impl Outbox {
             }
             None => {}
         }
+    }
+
+    /// Queues a handover. It replaces one that is queued already.
+    pub(crate) fn request_handover(&mut self, desired: &Desired, homes: Vec<SlotKey>, to: NodeId) {
+        let queue = &mut self.orders.queue;
+        queue.retain(|queued| !matches!(queued, WriteRequest::Handover { .. }));
+        self.request_write(desired, WriteRequest::Handover { homes, to });
+    }
+
+    /// Drops the queued finding about an entry. It would undo a newer write.
+    pub(crate) fn drop_finding(&mut self, outdated: &Key) {
+        let queue = &mut self.orders.queue;
+        queue.retain(
+            |queued| !matches!(queued, WriteRequest::Machine { key, .. } if key == outdated),
+        );
     }
 
     /// Takes the next request from the queue. While the disk fails, findings wait. Orders don't, so users get their
@@ -215,6 +240,7 @@ impl Outbox {
             Origin::Machine { key, payload } => {
                 self.request_write(desired, WriteRequest::Machine { key, payload })
             }
+            Origin::Handover => {}
         }
     }
 }

@@ -40,13 +40,18 @@ pub(crate) fn choose_clients<'a>(
     for task in in_doubt {
         let place = place_of(task.node, &task.report);
         let is_served = served.contains(&place.0);
-        task.clients = Clients::of(
-            false,
-            before(&mut known.placing, place, is_served),
-            is_served,
-        );
+        let before = before(&mut known.placing, place, is_served);
+        let before = before.or_else(|| has_data(known, &place).then_some(OwnedEarlier::Planned));
+        task.clients = Clients::of(false, before, is_served);
     }
     known.placing.earlier.has_synced |= known.life.has_synced;
+}
+
+/// Whether a slot has no owner, and has its data on this node. The node then runs the slot until the data has moved.
+fn has_data(known: &Knowledge, (slot, node): &Place) -> bool {
+    let home = known.desired.catalog.home(slot);
+    known.placing.slots.get(slot) == Some(&None)
+        && home.is_some_and(|home| home.node == node.to_string())
 }
 
 /// Remembers the places of the current plan that the next one does not include.

@@ -3,7 +3,8 @@
 //! [`Running`] reads the plan and the reports of other nodes. It starts tasks (`starting.rs`) and stops them, prepares
 //! those that have to wait for others to stop (`preparing.rs`), handles what the runtimes report (`changes.rs`), and
 //! follows the updates of services (`updating.rs`). It also records the homes of volumes (`homes.rs`) and the finished
-//! runs of jobs (`jobs.rs`). Tasks of singletons also need a lease (`singletons.rs`).
+//! runs of jobs (`jobs.rs`). Tasks of singletons also need a lease (`singletons.rs`). If a slot leaves this node on
+//! purpose, its data moves along (`moves.rs`).
 //!
 //! It never chooses a node for a slot, and starts nothing before this node has settled.
 
@@ -14,10 +15,15 @@ mod generic;
 mod homes;
 mod jobs;
 mod missing;
+mod moved_tasks;
+mod moves;
+mod one_move;
 mod preparing;
+mod setbacks;
 mod singletons;
 mod starting;
 mod updating;
+mod wishes;
 
 use std::{
     cmp::Reverse,
@@ -43,6 +49,7 @@ use crate::{
     spec::{Availability, ServiceSpec},
     task::{ServiceId, TaskId, TaskState},
 };
+use moves::Moves;
 use singletons::Singleton;
 use updating::Updating;
 
@@ -69,6 +76,7 @@ pub(crate) struct Running {
     adopted: BTreeSet<TaskId>,
     /// Slots whose home this node is claiming back. Their tasks are not stopped.
     claimed: BTreeSet<SlotKey>,
+    pub(super) moves: Moves,
     /// Job runs that this node has finished, by service and the write that asked for the run.
     runs: BTreeMap<(ServiceId, u64), JobRecord>,
     /// Tasks that wait for something they need, and since when (monotonic).
@@ -94,6 +102,7 @@ impl Running {
             housed: BTreeSet::new(),
             adopted: BTreeSet::new(),
             claimed: BTreeSet::new(),
+            moves: Moves::default(),
             runs: BTreeMap::new(),
             waiting: BTreeMap::new(),
             based_on: None,
@@ -122,11 +131,13 @@ impl Running {
         homes::record_homes_of_demoted(known, out);
         self.write_runs(&known.desired, out);
         self.updating.look_at_updates(known, out);
+        self.poll_moves(known, out);
         let decision = self.decide(known);
         let again = decision
             .look_again_at
             .into_iter()
-            .chain(self.updating.look_again_at());
+            .chain(self.updating.look_again_at())
+            .chain(self.moves.look_again_at(now));
         self.look_again_at = again.min();
         self.yields.note(&decision.yielding, now);
         for action in decision.actions {
@@ -185,9 +196,8 @@ impl Running {
             })
             .collect();
         let me = known.me();
-        let concerning: BTreeSet<SlotKey> = known
-            .placing
-            .slots
+        let owners = self.owners(known);
+        let concerning: BTreeSet<SlotKey> = owners
             .iter()
             .filter(|(_, owner)| **owner == Some(me))
             .map(|(slot, _)| *slot)
@@ -208,7 +218,7 @@ impl Running {
             alone: known.contact.alone,
             starts_from: known.starts_from(),
             awaited: &awaited,
-            slots: &known.placing.slots,
+            slots: &owners,
             services: &services,
             lacks_engine: known.placing.lacks_engine,
             planned: &|service| known.placing.plan.services.contains_key(service),
@@ -246,6 +256,7 @@ impl Running {
                     self.stop_task(known, out, task, why);
                 }
             }
+            Action::Start { slot, .. } if self.is_frozen(&slot) => {}
             Action::Start {
                 slot,
                 at,

@@ -152,7 +152,8 @@ impl Running {
             Ok(files) => files,
             Err(missing) => return self.wait_for(known, out, id, missing),
         };
-        if let Err(missing) = self.volumes_are_free(&known.tasks, id, &spec) {
+        let are_free = self.volumes_are_free(&known.tasks, id, &spec);
+        if let Err(missing) = are_free.and_then(|()| self.volumes_stay(&known.tasks, id, &spec)) {
             return self.wait_for(known, out, id, missing);
         }
         let lease = match self.lease_for(known, id) {

@@ -70,6 +70,7 @@ impl Machines {
             token: String::new(),
         };
         machines.make_image("traefik/whoami");
+        machines.lab.run(&["image", "busybox"]).ok();
         Some(machines)
     }
 

@@ -363,7 +363,7 @@ impl Catalog {
             others.find_map(|(key, _, _)| registry.read_as::<VolumeHome>(key))
         });
         match home {
-            Some((home, _)) => self.homes.insert(slot, home),
+            Some((home, _)) => self.homes.insert(slot, home.after_move()),
             None => self.homes.remove(&slot),
         };
     }

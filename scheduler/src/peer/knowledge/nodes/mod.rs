@@ -14,8 +14,8 @@ use super::{Clock, Desired};
 use crate::{
     gossip::Heartbeat,
     observed::{
-        Confirmation, GUESTS_MAX, Guest, Observed, PORTS_MAX, Phase, PortTrouble, Record, Status,
-        Topic,
+        Confirmation, GUESTS_MAX, Guest, MOVES_MAX, MoveReport, Observed, PORTS_MAX, Phase,
+        PortTrouble, Record, Status, Topic,
     },
     order::OrderError,
     peer::{Config, Memory},
@@ -43,6 +43,8 @@ pub(crate) struct Nodes {
     pub(crate) ports: Vec<PortTrouble>,
     /// The containers that people run by hand on this machine's shared networks.
     pub(crate) guests: Vec<Guest>,
+    /// The data that this node moves to other nodes.
+    pub(crate) moves: Vec<MoveReport>,
 }
 
 impl Nodes {
@@ -75,6 +77,7 @@ impl Nodes {
             observed: Observed::default(),
             ports: Vec::new(),
             guests: Vec::new(),
+            moves: Vec::new(),
         }
     }
 
@@ -140,6 +143,14 @@ impl Nodes {
         match *node == self.me() {
             true => self.guests.clone(),
             false => self.reported_by(clock, node, Topic::GUESTS, GUESTS_MAX),
+        }
+    }
+
+    /// The data that a node moves to other nodes, as it reports. Reports of dead nodes don't count.
+    pub(crate) fn moves_of(&self, clock: &Clock, node: &NodeId) -> Vec<MoveReport> {
+        match *node == self.me() {
+            true => self.moves.clone(),
+            false => self.reported_by(clock, node, Topic::MOVES, MOVES_MAX),
         }
     }
 

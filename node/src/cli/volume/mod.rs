@@ -1,5 +1,7 @@
 //! `shoal volume`: manages local volumes, which bind a slot to the node that has its data.
 
+mod moving;
+
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
@@ -8,6 +10,7 @@ use super::{
     format::{
         human,
         rows::{Layout, ListArgs, row},
+        size,
     },
     json_fields::JsonFields,
     query::Target,
@@ -17,13 +20,14 @@ use super::{
 };
 
 const LAYOUT: Layout = Layout {
-    table: "{{.Name}}\t{{.Node}}\t{{.Service}}\t{{.State}}\t{{.FirstUsed}}",
+    table: "{{.Name}}\t{{.Node}}\t{{.Service}}\t{{.Size}}\t{{.FirstUsed}}\t{{.State}}",
     headers: &[
         ("Name", "VOLUME NAME"),
         ("Node", "NODE"),
         ("Service", "SERVICE"),
-        ("State", "STATE"),
+        ("Size", "SIZE"),
         ("FirstUsed", "FIRST USED"),
+        ("State", "STATE"),
     ],
     quiet: "Name",
 };
@@ -31,9 +35,12 @@ const LAYOUT: Layout = Layout {
 /// Subcommands of `volume`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum VolumeCommand {
-    /// List the local volumes of services, and those that were left behind
+    /// List the local volumes of services on all machines, and those that were left behind
     #[command(visible_alias = "list")]
     Ls(ListArgs),
+    /// Move a slot to another node, with its data
+    #[command(visible_alias = "mv")]
+    Move(moving::MoveArgs),
     /// Let a slot start on another node without its data, if the node with its local volume is gone
     Release(ReleaseArgs),
     /// Let a slot run on a node with the local volume that was left there
@@ -91,6 +98,7 @@ pub(crate) struct RmArgs {
 pub(crate) async fn run(session: &mut Session, command: VolumeCommand) -> Result<(), CliError> {
     match command {
         VolumeCommand::Ls(args) => ls(session, args).await,
+        VolumeCommand::Move(args) => moving::run(session, &args).await,
         VolumeCommand::Release(args) => {
             let target = Target::new("/shoal/v1/volumes/release")
                 .with("service", &args.service)
@@ -130,20 +138,32 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
     let now = (session.now)();
     let rows = volumes.iter().map(|volume| {
         let (service, slot) = (volume.text("/Service"), volume.text("/Slot"));
-        let is = |field: &str| volume.get(field) == Some(&Value::Bool(true));
-        let (service, state) = match (is("IsLeft"), is("IsDown")) {
-            (true, false) => (service.to_owned(), "left behind"),
-            (true, true) => (service.to_owned(), "left behind, node is down"),
-            (false, false) => (format!("{service}.{slot}"), "in use"),
-            (false, true) => (format!("{service}.{slot}"), "node is down"),
+        let service = match slot.is_empty() || volume["IsLeft"] == true {
+            true => service.to_owned(),
+            false => format!("{service}.{slot}"),
         };
+        let bytes = volume["Bytes"].as_u64();
         row([
             ("Name", volume.text("/Name").to_owned()),
             ("Node", volume.text("/Node").to_owned()),
             ("Service", service),
-            ("State", state.to_owned()),
+            ("Size", bytes.map_or_else(|| "-".to_owned(), size::show)),
+            ("State", state_of(volume).to_owned()),
             ("FirstUsed", human::ago(volume.text("/FirstUsedAt"), now)),
         ])
     });
     args.print(&mut session.out, &LAYOUT, rows.collect())
+}
+
+fn state_of(volume: &Value) -> &str {
+    let is = |field: &str| volume[field] == true;
+    match (is("IsLeft"), is("IsDown")) {
+        (true, _) if is("IsPartial") => "partial copy",
+        (true, _) if is("IsCopy") => "outdated copy",
+        (true, false) => "left behind",
+        (true, true) => "left behind, node is down",
+        (false, true) => "node is down",
+        (false, false) if volume.has("/Move") => volume.text("/Move/Message"),
+        (false, false) => "in use",
+    }
 }

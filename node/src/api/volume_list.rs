@@ -1,0 +1,89 @@
+//! `GET /shoal/v1/volumes`: the local volumes of services on all machines, with their sizes.
+//!
+//! The registry says which slot uses which volume. Only the engines know the sizes, and the volumes that slots have left
+//! when they moved. So each machine that is up is asked.
+
+use axum::{extract::State, response::Response};
+use futures_util::{StreamExt, stream};
+use serde_json::{Value, json};
+use shoal_membership::NodeId;
+use shoal_scheduler::view::{ClusterView, NodeStatus, harmless};
+
+use super::{
+    body,
+    error::ApiError,
+    handle::{Handle, Question},
+    orders::ask,
+    volumes::{may_be_named, name_on_engine},
+};
+use crate::moving::FoundVolume;
+
+/// The maximum number of machines that are asked at a time.
+const ASKED_AT_ONCE: usize = 64;
+
+pub(super) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
+    let known = ask(&handle, |reply| Question::Volumes { reply }).await?;
+    let Value::Array(mut volumes) = known else {
+        return body::json(&known);
+    };
+    let view = handle.view.borrow().clone();
+    let up = view
+        .nodes
+        .values()
+        .filter(|node| node.status == NodeStatus::Ready);
+    let questions = up.map(|node| {
+        let there = volumes
+            .iter()
+            .filter(|one| one["NodeID"] == node.id.to_string());
+        (node.id, there.map(name_on_engine).collect())
+    });
+    let questions: Vec<(NodeId, Vec<String>)> = questions.collect();
+    let answers = stream::iter(questions).map(|(node, names)| {
+        let source = handle.volumes.clone();
+        async move { (node, source.on(node, names).await) }
+    });
+    let answers: Vec<_> = answers.buffered(ASKED_AT_ONCE).collect().await;
+    for (node, found) in answers {
+        for found in found.into_iter().flatten() {
+            add(&view, node, &found, &mut volumes);
+        }
+    }
+    body::json(&volumes)
+}
+
+/// Adds the size of a volume to the known ones. If it is not among them and no service uses it, adds it as left behind.
+fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<Value>) {
+    let id = node.to_string();
+    let mut is_known = false;
+    for known in volumes.iter_mut().filter(|one| one["NodeID"] == id) {
+        if name_on_engine(known) == found.name {
+            known["Bytes"] = json!(found.bytes);
+        }
+        is_known |= !found.is_partial && may_be_named(known, &found.name);
+    }
+    let Some(service) = found.service.as_deref().filter(|_| !is_known) else {
+        return;
+    };
+    // The volumes of a global service belong to no slot, nor do those that a service only reads.
+    let is_used = view.services.values().any(|one| {
+        let mut mounts = one.spec.container().mounts.iter();
+        let is_read = mounts.any(|mount| mount.read_only && mount.source == found.name);
+        one.spec.name == service && (one.spec.mode.is_global() || is_read)
+    });
+    let name = view
+        .nodes
+        .get(&node)
+        .map_or(id.as_str(), |node| node.hostname.as_str());
+    volumes.push(json!({
+        "Name": harmless(&found.name),
+        "NodeID": id,
+        "Node": name,
+        "Service": harmless(service),
+        "Slot": null,
+        "IsLeft": !is_used || found.is_copy || found.is_partial,
+        "IsCopy": found.is_copy,
+        "IsPartial": found.is_partial,
+        "Bytes": found.bytes,
+        "FirstUsedAt": found.created_at.as_deref().map(harmless),
+    }));
+}

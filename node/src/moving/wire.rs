@@ -1,0 +1,128 @@
+//! The requests about volumes that nodes send to each other, and their answers.
+//!
+//! Each request has a stream of its own, and is its header. Requests and answers are JSON, so they can gain fields.
+
+use std::collections::HashMap;
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use shoal_membership::NodeId;
+use shoal_net::{RecvStream, SendStream, StreamHeader};
+use shoal_scheduler::{
+    task::ServiceId,
+    view::harmless,
+    volume::{CopyFailure, MovedVolume},
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::Shared;
+
+/// First byte of the header of a stream about volumes.
+const VOLUMES: u8 = 7;
+/// The maximum size of an answer, in bytes.
+const ANSWER_BYTES_MAX: u32 = 1 << 20;
+
+/// A volume that a node wants to send.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Offered {
+    pub(super) volume: MovedVolume,
+    pub(super) labels: HashMap<String, String>,
+    /// The space that its files take on the disk, in bytes.
+    pub(super) bytes: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all_fields = "PascalCase")]
+pub(super) enum Request {
+    /// Get ready for these volumes, and for the tasks of these services. Answer: the bytes that have arrived earlier.
+    Offer {
+        volumes: Vec<Offered>,
+        services: Vec<ServiceId>,
+    },
+    /// Run rsync for the copy of a volume. Answer: whether the copy has hard links. The bytes of rsync follow.
+    Write { volume: String },
+    /// The copies are exact: flush them, and give them their real names. The answer is empty.
+    Place { volumes: Vec<Offered> },
+    /// List the volumes of services, and those with these names. Answer: a list of `FoundVolume`.
+    Survey { names: Vec<String> },
+    /// Find out how long these volumes would need to reach the node with this id. Answer: an `Estimate`.
+    Estimate { names: Vec<String>, to: String },
+    /// Drop all bytes that follow. The answer is empty, and is sent after their end.
+    Discard,
+}
+
+pub(super) fn is_about_volumes(header: &StreamHeader) -> bool {
+    header.0.first() == Some(&VOLUMES)
+}
+
+impl Request {
+    /// `None`: this version does not know the request.
+    pub(super) fn of(header: &StreamHeader) -> Option<Self> {
+        serde_json::from_slice(header.0.get(1..)?).ok()
+    }
+}
+
+/// A stream to another node, on which a request was sent.
+pub(super) struct Call {
+    pub(super) send: SendStream,
+    pub(super) recv: RecvStream,
+    /// The name of the other node.
+    pub(super) node: String,
+}
+
+impl Call {
+    pub(super) async fn open(
+        shared: &Shared,
+        to: NodeId,
+        request: &Request,
+    ) -> Result<Self, CopyFailure> {
+        let node = shared.name_of(to);
+        let mut header = vec![VOLUMES];
+        // This can't fail: requests are plain data with string keys.
+        header.extend(serde_json::to_vec(request).unwrap_or_default());
+        match shared.endpoint.open_stream(to, StreamHeader(header)).await {
+            Ok((send, recv)) => {
+                // Connections of users go first. This fails only if the stream has ended.
+                let _ = send.set_priority(-1);
+                Ok(Self { send, recv, node })
+            }
+            Err(error) => Err(CopyFailure::interruption(format!(
+                "can't connect to {node}: {error}"
+            ))),
+        }
+    }
+
+    pub(super) async fn answer<T: DeserializeOwned>(&mut self) -> Result<T, CopyFailure> {
+        let broken = || {
+            CopyFailure::interruption(format!(
+                "{} has not answered: the connection broke, or its version of Shoal is too old",
+                self.node
+            ))
+        };
+        let length = self.recv.read_u32().await.map_err(|_| broken())?;
+        let mut json = Vec::new();
+        let mut limited = (&mut self.recv).take(length.min(ANSWER_BYTES_MAX).into());
+        limited.read_to_end(&mut json).await.map_err(|_| broken())?;
+        let answer: Result<T, CopyFailure> = serde_json::from_slice(&json).map_err(|_| broken())?;
+        answer.map_err(|failure| CopyFailure {
+            reason: harmless(&failure.reason.chars().take(500).collect::<String>()),
+            ..failure
+        })
+    }
+}
+
+/// Sends a request, and waits for its answer.
+pub(super) async fn ask<T: DeserializeOwned>(
+    shared: &Shared,
+    to: NodeId,
+    request: &Request,
+) -> Result<T, CopyFailure> {
+    Call::open(shared, to, request).await?.answer().await
+}
+
+/// Sends an answer. If the other node has gone, nobody needs it.
+pub(super) async fn answer(send: &mut SendStream, answer: &Result<impl Serialize, CopyFailure>) {
+    let json = serde_json::to_vec(answer).unwrap_or_default();
+    let length = u32::try_from(json.len()).unwrap_or(u32::MAX);
+    let _ = AsyncWriteExt::write_all(send, &[&length.to_be_bytes()[..], &json].concat()).await;
+}

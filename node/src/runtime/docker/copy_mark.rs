@@ -1,0 +1,59 @@
+//! Marks a volume whose data is only a copy: the slot's home is another node.
+//!
+//! A move may replace such a copy with newer data, but never any other volume. The mark ends when a task may write to
+//! the volume. An engine can't change the labels of a volume, so the mark is a file beside the volume's data. The engine
+//! removes it with the volume.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use serde::{Deserialize, Serialize};
+
+/// Says whose data a volume has a copy of.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct CopyMark {
+    /// The name of the service.
+    pub(crate) service: String,
+    /// Identifies the data: see [`MovedVolume`](shoal_scheduler::volume::MovedVolume).
+    pub(crate) first_used_at: u64,
+    /// The id of the node that has sent the copy. That node may make this one the home at any moment, so no other node
+    /// may replace the copy. `None`: the data has moved away from this node.
+    pub(crate) sent_by: Option<String>,
+}
+
+fn path_beside(data: &Path) -> PathBuf {
+    data.with_file_name("shoal-copy.json")
+}
+
+impl CopyMark {
+    /// The mark of the volume whose data is in this folder.
+    pub(crate) fn of(data: &Path) -> Option<Self> {
+        serde_json::from_slice(&fs::read(path_beside(data)).ok()?).ok()
+    }
+
+    /// When the volume whose data is in this folder was marked.
+    pub(crate) fn time_of(data: &Path) -> io::Result<SystemTime> {
+        fs::metadata(path_beside(data))?.modified()
+    }
+
+    /// Marks the volume whose data is in this folder. A mark that a power cut has damaged counts as none.
+    pub(crate) fn put(&self, data: &Path) -> io::Result<()> {
+        let mut file = File::create(path_beside(data))?;
+        file.write_all(&serde_json::to_vec(self)?)?;
+        file.sync_all()
+    }
+
+    /// Removes the mark, if there is one. It stays removed after a power cut.
+    pub(super) fn remove(data: &Path) -> io::Result<()> {
+        let path = path_beside(data);
+        match data.parent().filter(|_| path.exists()) {
+            Some(folder) => fs::remove_file(path).and_then(|()| File::open(folder)?.sync_all()),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Requests to the engine that moves of volumes need.
+
+use std::{collections::HashMap, path::PathBuf};
+
+use bollard::{
+    Docker,
+    errors::Error,
+    models::{Volume, VolumeCreateRequest},
+    query_parameters::{ListContainersOptionsBuilder, ListVolumesOptions, RemoveVolumeOptions},
+};
+use shoal_scheduler::task::ServiceId;
+
+use super::{
+    EngineClient, EngineRefusal,
+    client::absent,
+    error::EngineError,
+    images::NoImage,
+    labels,
+    other_containers::{name_of, only_reads},
+};
+
+/// A volume whose data is in a folder of the engine.
+#[derive(Clone, Debug)]
+pub(crate) struct LocalVolume {
+    pub(crate) name: String,
+    /// The folder with its data.
+    pub(crate) data: PathBuf,
+    pub(crate) labels: HashMap<String, String>,
+    /// When it was created, in the engine's words.
+    pub(crate) created_at: Option<String>,
+}
+
+/// A running container that mounts a volume.
+pub(crate) struct VolumeUser {
+    pub(crate) name: String,
+    pub(crate) may_write: bool,
+    /// Whether it is a task of this agent.
+    pub(crate) is_task: bool,
+}
+
+/// `None`: the volume has another driver, or stands for another file system or folder.
+fn local(volume: Volume) -> Option<LocalVolume> {
+    (volume.driver == "local" && volume.options.is_empty()).then(|| LocalVolume {
+        name: volume.name,
+        data: volume.mountpoint.into(),
+        labels: volume.labels,
+        created_at: volume.created_at,
+    })
+}
+
+fn refused(message: String) -> EngineRefusal {
+    EngineRefusal {
+        status: 400,
+        message,
+    }
+}
+
+fn refusal(error: &Error) -> EngineRefusal {
+    match EngineError::of(error) {
+        EngineError::Unreachable => absent(),
+        trouble => refused(trouble.message().to_owned()),
+    }
+}
+
+fn must_be_local(volume: Volume) -> Result<LocalVolume, EngineRefusal> {
+    let name = volume.name.clone();
+    local(volume).ok_or_else(|| {
+        refused(format!(
+            "volume {name} has another driver, or driver options"
+        ))
+    })
+}
+
+impl EngineClient {
+    fn docker(&self) -> Result<Docker, EngineRefusal> {
+        self.now().ok_or_else(absent)
+    }
+
+    /// The volume with this name, if there is one.
+    pub(crate) async fn volume(&self, name: &str) -> Result<Option<LocalVolume>, EngineRefusal> {
+        match self.docker()?.inspect_volume(name).await {
+            Ok(found) => must_be_local(found).map(Some),
+            Err(error) if matches!(EngineError::of(&error), EngineError::NotFound(_)) => Ok(None),
+            Err(error) => Err(refusal(&error)),
+        }
+    }
+
+    /// All local volumes.
+    pub(crate) async fn volumes(&self) -> Result<Vec<LocalVolume>, EngineRefusal> {
+        let listed = self
+            .docker()?
+            .list_volumes(None::<ListVolumesOptions>)
+            .await;
+        let volumes = listed.map_err(|error| refusal(&error))?.volumes;
+        Ok(volumes.into_iter().flatten().filter_map(local).collect())
+    }
+
+    /// Creates a volume, unless it exists.
+    pub(crate) async fn create_volume(
+        &self,
+        name: &str,
+        labels: HashMap<String, String>,
+    ) -> Result<LocalVolume, EngineRefusal> {
+        // Podman refuses a name that exists.
+        if let Some(found) = self.volume(name).await? {
+            return Ok(found);
+        }
+        let request = VolumeCreateRequest {
+            name: Some(name.to_owned()),
+            labels: Some(labels),
+            ..VolumeCreateRequest::default()
+        };
+        let created = self.docker()?.create_volume(request).await;
+        must_be_local(created.map_err(|error| refusal(&error))?)
+    }
+
+    /// Removes a volume with its data, and the ended tasks that have used it.
+    pub(crate) async fn remove_volume(&self, name: &str) -> Result<(), EngineRefusal> {
+        self.free_volume(name).await;
+        let removed = self
+            .docker()?
+            .remove_volume(name, None::<RemoveVolumeOptions>)
+            .await;
+        removed.map_err(|error| refusal(&error))
+    }
+
+    /// The running containers that mount a volume.
+    pub(crate) async fn users_of(&self, volume: &str) -> Result<Vec<VolumeUser>, EngineRefusal> {
+        let owner = &self.0.as_ref().ok_or_else(absent)?.owner;
+        let options = ListContainersOptionsBuilder::default()
+            .filters(&HashMap::from([("volume", vec![volume])]))
+            .build();
+        let users = self.docker()?.list_containers(Some(options)).await;
+        let users = users.map_err(|error| refusal(&error))?.into_iter();
+        let users = users.map(|user| VolumeUser {
+            may_write: !only_reads(&user, volume),
+            is_task: user.labels.as_ref().and_then(|all| all.get(labels::OWNER)) == Some(owner),
+            name: name_of(user),
+        });
+        Ok(users.collect())
+    }
+
+    /// Makes sure that the engine has the image of a service.
+    pub(crate) async fn fetch_image(
+        &self,
+        service: ServiceId,
+        image: &str,
+    ) -> Result<(), EngineRefusal> {
+        let (shared, docker) = (self.0.as_ref().ok_or_else(absent)?, self.docker()?);
+        let (architecture, credentials) = (
+            shared.facts().architecture,
+            shared.credentials.find(service),
+        );
+        let ensured = shared
+            .images
+            .ensure(&docker, image, &architecture, credentials)
+            .await;
+        ensured.map_err(|no| match no {
+            NoImage::Unreachable => absent(),
+            NoImage::Refused(words) => refused(words),
+        })
+    }
+}

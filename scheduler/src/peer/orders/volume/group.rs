@@ -1,0 +1,239 @@
+//! Finds what has to move together with a slot's data, and which nodes can take all of it.
+//!
+//! Slots on one node may write to the same volume. If only one of them moved, each would miss the other's files from
+//! then on. So they move together, with all their volumes.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use shoal_membership::NodeId;
+
+use super::{ownership, slot_for_people};
+use crate::{
+    payload::VolumeHome,
+    peer::knowledge::{Desired, Placing},
+    placement,
+    reconcile::SlotKey,
+    spec::{Availability, Mount, ServiceSpec},
+    task::Slot,
+    volume::{self, MovedVolume},
+};
+
+/// Volumes on one node, and all slots that write to them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::peer) struct Group {
+    /// The node that has the volumes.
+    pub(in crate::peer) from: NodeId,
+    /// The slots of existing services.
+    pub(in crate::peer) slots: BTreeSet<SlotKey>,
+    /// The slots under which the homes are recorded. They include slots that were removed and may come back.
+    pub(in crate::peer) homes: BTreeSet<SlotKey>,
+    /// The volumes, by their names on the engine.
+    pub(in crate::peer) volumes: BTreeMap<String, MovedVolume>,
+}
+
+/// The name of a slot's volume on any engine. It keeps the templates that depend on the node or the task.
+fn name_of(source: &str, service: &str, slot: Slot) -> String {
+    volume::name_on_engine(source, service, &slot.to_string(), "{{.Node.Hostname}}")
+}
+
+fn names_of(slot: Slot, home: &VolumeHome) -> impl Iterator<Item = String> {
+    let sources = home.volumes();
+    sources.map(move |source| name_of(source, &home.service, slot))
+}
+
+/// All homes on a node. Each has the slot under which it is recorded, and the slot that uses it, if there is one.
+fn homes_on<'a>(
+    desired: &'a Desired,
+    node: &NodeId,
+) -> Vec<(SlotKey, Option<SlotKey>, &'a VolumeHome)> {
+    let (catalog, node) = (&desired.catalog, node.to_string());
+    let used = catalog.homes().map(|(slot, home)| {
+        let service = catalog.services().get(&slot.0);
+        let mut mounts = service.iter().flat_map(|one| &one.spec.container().mounts);
+        let is_user = !catalog.is_left(&slot, home) && mounts.any(Mount::is_local_data);
+        let user = is_user.then_some(slot);
+        (catalog.data_slot(&slot), user, home)
+    });
+    let left = catalog.left_homes().map(|(slot, home)| (*slot, None, home));
+    let all = used.chain(left);
+    all.filter(|(_, _, home)| home.node == node).collect()
+}
+
+impl Group {
+    /// The group of a slot.
+    ///
+    /// # Errors
+    /// Why the slot's data can't move, for users.
+    pub(in crate::peer) fn of(desired: &Desired, slot: &SlotKey) -> Result<Self, String> {
+        let home = desired.catalog.home(slot);
+        let home = home.filter(|home| !desired.catalog.is_left(slot, home));
+        let Some((home, from)) = home.and_then(|home| Some((home, home.node.parse().ok()?))) else {
+            let name = slot_for_people(desired, slot);
+            return Err(format!("{name} has no data in a local volume"));
+        };
+        if desired.registry.trust().is_demoted(&from) {
+            let node = desired.name_for_people(&from);
+            return Err(format!(
+                "{node} has the data, but is a worker, and only managers can hand data over. To change that: shoal \
+                 node promote {node}"
+            ));
+        }
+        let mut group = Self {
+            from,
+            slots: BTreeSet::new(),
+            homes: BTreeSet::new(),
+            volumes: BTreeMap::new(),
+        };
+        let mut rest = homes_on(desired, &from);
+        rest.retain(|(_, _, home)| !home.is_released);
+        let mut names: BTreeSet<String> = names_of(slot.1, home).collect();
+        while let Some(at) = rest.iter().position(|(recorded, _, home)| {
+            names_of(recorded.1, home).any(|name| names.contains(&name))
+        }) {
+            let (recorded, user, home) = rest.remove(at);
+            names.extend(names_of(recorded.1, home));
+            group.add(desired, recorded, home);
+            group.slots.extend(user);
+        }
+        match names.iter().find(|name| name.contains("{{")) {
+            Some(name) => Err(format!(
+                "volume {name} has another name on each node or for each task"
+            )),
+            None => Ok(group),
+        }
+    }
+
+    fn add(&mut self, desired: &Desired, recorded: SlotKey, home: &VolumeHome) {
+        self.homes.insert(recorded);
+        let first_used_at = ownership::first_use(desired, recorded.1, home).unwrap_or(0);
+        for name in names_of(recorded.1, home) {
+            self.volumes.entry(name.clone()).or_insert(MovedVolume {
+                name,
+                service: home.service.clone(),
+                first_used_at,
+            });
+        }
+    }
+
+    /// A volume of this group that a task with this spec mounts. `only_written`: leave out read-only mounts.
+    pub(in crate::peer) fn mounted_by(
+        &self,
+        spec: &ServiceSpec,
+        slot: Slot,
+        only_written: bool,
+    ) -> Option<String> {
+        let mounts = spec.container().mounts.iter();
+        let mounts =
+            mounts.filter(|mount| mount.is_local_volume() && !(only_written && mount.read_only));
+        let mut names = mounts.map(|mount| name_of(&mount.source, &spec.name, slot));
+        names.find(|name| self.volumes.contains_key(name))
+    }
+
+    /// Why a living node can't take this group, for users. `None`: it can, if it has room for the tasks.
+    pub(in crate::peer) fn obstacle_on(
+        &self,
+        desired: &Desired,
+        to: NodeId,
+        node: &placement::Node,
+    ) -> Option<String> {
+        let name = &node.hostname;
+        if node.availability != Availability::Active {
+            return Some(format!(
+                "{name} takes no new tasks. To change that: shoal node update --availability active {name}"
+            ));
+        }
+        let services = self.slots.iter();
+        let mut services = services.filter_map(|slot| desired.catalog.services().get(&slot.0));
+        if let Some(service) = services.find(|one| !placement::may_run(&one.spec, to, node)) {
+            let service = &service.spec.name;
+            return Some(format!(
+                "service {service} may not run on {name}: see shoal why {service}"
+            ));
+        }
+        homes_on(desired, &to).into_iter().find_map(|(recorded, user, home)| {
+            let volume = names_of(recorded.1, home).find(|name| self.volumes.contains_key(name))?;
+            Some(match user {
+                Some(slot) => {
+                    let slot = slot_for_people(desired, &slot);
+                    format!("{name} has a volume {volume} with the data of {slot}")
+                }
+                None => format!(
+                    "{name} has a volume {volume} with old data of service {}. To delete it: shoal volume rm {volume}, \
+                     on {name}",
+                    home.service
+                ),
+            })
+        })
+    }
+
+    /// The nodes to which the group may move by itself, in the order of their rank for a slot. If there are none, also
+    /// returns the obstacle on a node that could run the slot. Only a user can send data to a worker.
+    pub(in crate::peer) fn targets(
+        &self,
+        desired: &Desired,
+        placing: &Placing,
+        slot: &SlotKey,
+    ) -> (Vec<NodeId>, Option<(NodeId, String)>) {
+        let spec = placing.input.services.get(&slot.0);
+        let nodes = placing.input.nodes.iter().filter(|(id, node)| {
+            let may_run = spec.is_some_and(|spec| placement::may_run(spec, **id, node));
+            **id != self.from && may_run && node.availability == Availability::Active
+        });
+        let mut nodes: Vec<_> = nodes.collect();
+        nodes.sort_by_cached_key(|(id, node)| {
+            Reverse(placement::score(slot.0, slot.1, **id, node.weight()))
+        });
+        let (mut targets, mut first_obstacle) = (Vec::new(), None);
+        for (id, node) in nodes {
+            let name = &node.hostname;
+            let worker =
+                || format!("{name} is a worker, which gets data only by shoal volume move");
+            match node
+                .is_demoted
+                .then(worker)
+                .or_else(|| self.obstacle_on(desired, *id, node))
+            {
+                Some(obstacle) => first_obstacle = first_obstacle.or(Some((*id, obstacle))),
+                None => targets.push(*id),
+            }
+        }
+        let obstacle = first_obstacle.filter(|_| targets.is_empty());
+        (targets, obstacle)
+    }
+
+    /// Why the tasks would not run on a node after the move, for users. `None`: they would, and so would all tasks that
+    /// run there now. This computes a plan, so it is slow in large clusters.
+    pub(in crate::peer) fn misfit_on(
+        &self,
+        desired: &Desired,
+        placing: &Placing,
+        to: NodeId,
+    ) -> Option<String> {
+        let (mut input, node) = (placing.input.clone(), desired.name_for_people(&to));
+        for slot in &self.slots {
+            // The plan may be older than the last update.
+            let service = desired.catalog.services().get(&slot.0);
+            input
+                .services
+                .extend(service.map(|one| (slot.0, one.spec.clone())));
+            if let Some(home) = input.homes.get_mut(slot) {
+                home.node = to;
+            }
+        }
+        let plan = placement::plan(&input);
+        let wanted = self.slots.iter().copied();
+        let wanted = wanted.filter(|slot| placing.slots.contains_key(slot));
+        let mut misfits = wanted.filter(|slot| plan.owner(slot.0, slot.1) != Some(to));
+        if let Some(slot) = misfits.next() {
+            let slot = slot_for_people(desired, &slot);
+            return Some(format!("{node} has no room for the task {slot}"));
+        }
+        let mut there = placing.plan.slots_of(to);
+        let displaced = there.find(|slot| plan.pending_reason(slot.0, slot.1).is_some())?;
+        let displaced = slot_for_people(desired, &displaced);
+        Some(format!("{node} would have no room left for {displaced}"))
+    }
+}

@@ -1,0 +1,83 @@
+//! What a move of data (`moves.rs`) means for this node's tasks: they run on during the copy, and stop for its end.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use shoal_membership::NodeId;
+
+use super::{Running, missing::Missing};
+use crate::{
+    peer::{Knowledge, Outbox, knowledge::Tasks, orders::volume::group::Group},
+    reconcile::SlotKey,
+    spec::ServiceSpec,
+    task::{TaskId, TaskState},
+};
+
+impl Running {
+    /// Takes the next steps of the moves, and stops the tasks whose data is about to leave.
+    pub(super) fn poll_moves(&mut self, known: &mut Knowledge, out: &mut Outbox) {
+        let specs = &self.specs;
+        let writers = |known: &Knowledge, group: &Group| {
+            let writers = known.tasks.own.live().filter_map(|task| {
+                let spec = specs.get(&task.report.id)?;
+                group.mounted_by(spec, task.report.slot, true)?;
+                Some((task.slot_key(), spec.name.clone()))
+            });
+            writers.collect()
+        };
+        self.moves.poll(known, out, &writers);
+        let tasks = known
+            .tasks
+            .own
+            .live()
+            .filter(|task| self.is_frozen(&task.slot_key()));
+        let tasks: Vec<TaskId> = tasks.map(|task| task.report.id).collect();
+        for id in tasks {
+            self.stop_task(known, out, id, "its data moves to another node");
+        }
+    }
+
+    /// Whether a slot must have no task, because the last changes of its data are being copied.
+    pub(super) fn is_frozen(&self, slot: &SlotKey) -> bool {
+        self.moves
+            .frozen()
+            .is_some_and(|group| group.slots.contains(slot))
+    }
+
+    /// Checks that a new task writes to no volume whose last changes are being copied. Its writes would be lost.
+    pub(super) fn volumes_stay(
+        &self,
+        tasks: &Tasks,
+        id: TaskId,
+        spec: &ServiceSpec,
+    ) -> Result<(), Missing> {
+        let found = self.moves.frozen().zip(tasks.own.get(&id));
+        match found.and_then(|(group, task)| group.mounted_by(spec, task.report.slot, true)) {
+            Some(volume) => Err(Missing::anywhere(format!(
+                "preparing; waits because volume {volume} moves to another node"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The owners of all slots. Unlike in the plan, this node owns the slots that it keeps until their data has moved.
+    pub(super) fn owners<'a>(
+        &self,
+        known: &'a Knowledge,
+    ) -> Cow<'a, BTreeMap<SlotKey, Option<NodeId>>> {
+        let mut owners = Cow::Borrowed(&known.placing.slots);
+        for slot in self.moves.kept() {
+            let mut tasks = known
+                .tasks
+                .own
+                .live()
+                .filter(|task| task.slot_key() == *slot);
+            // An owner would also update the task, although the new version is meant for other nodes.
+            let stays_anyway = self.drained_since.is_none()
+                && tasks.any(|task| task.report.state == TaskState::Running);
+            if owners.get(slot) == Some(&None) && !stays_anyway {
+                owners.to_mut().insert(*slot, Some(known.me()));
+            }
+        }
+        owners
+    }
+}

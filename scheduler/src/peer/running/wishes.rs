@@ -1,0 +1,113 @@
+//! Finds the data that should leave this node: because a user has ordered it, or because its slot may not stay here.
+
+use std::collections::BTreeSet;
+
+use shoal_membership::NodeId;
+
+use crate::{
+    payload::VolumeMove,
+    peer::{
+        Knowledge, Outbox,
+        knowledge::Desired,
+        orders::volume::{group::Group, moving},
+    },
+    placement,
+    reconcile::SlotKey,
+    registry::kind,
+};
+
+/// Data that should move to another node.
+#[derive(Clone, Debug)]
+pub(super) struct Wish {
+    /// The slot that causes the move.
+    pub(super) slot: SlotKey,
+    pub(super) group: Group,
+    /// The id of the user's order. 0: the slot may not stay on this node.
+    pub(super) order: u32,
+    /// The maximum rate while the tasks run, in bytes per second. 0: no limit.
+    pub(super) rate_max: u64,
+    /// The nodes to try, best first. The node of an order is listed even if it is down or has an obstacle.
+    pub(super) targets: Vec<NodeId>,
+    /// If there is no node to try: a node that could run the slot, and why it can't take the data.
+    pub(super) obstacle: Option<(NodeId, String)>,
+}
+
+/// All wishes, with orders first. `has_failed`: whether the order with this id is over, although it may still be in the
+/// registry. Removes the orders that this node can't carry out.
+pub(super) fn wishes(
+    known: &Knowledge,
+    out: &mut Outbox,
+    has_failed: impl Fn(u32) -> bool,
+) -> Vec<Wish> {
+    let (desired, me) = (&known.desired, known.me().to_string());
+    let here = desired.catalog.homes().filter(|(_, home)| home.node == me);
+    let here: Vec<SlotKey> = here.map(|(slot, _)| slot).collect();
+    let mut wishes: Vec<Wish> = here
+        .iter()
+        .filter_map(|slot| ordered(desired, slot))
+        .collect();
+    wishes.retain(|wish| !has_failed(wish.order));
+    remove_other_orders(desired, out, &wishes);
+    if known.life.is_leaving() {
+        return Vec::new();
+    }
+    let mut covered: BTreeSet<SlotKey> = BTreeSet::new();
+    wishes.retain(|wish| {
+        let is_first = !covered.contains(&wish.slot);
+        covered.extend(&wish.group.slots);
+        is_first
+    });
+    for slot in here.iter().filter(|slot| must_leave(known, slot)) {
+        if !covered.contains(slot)
+            && let Ok(group) = Group::of(desired, slot)
+        {
+            covered.extend(&group.slots);
+            let (targets, obstacle) = group.targets(desired, &known.placing, slot);
+            wishes.push(Wish {
+                slot: *slot,
+                targets,
+                obstacle,
+                group,
+                order: 0,
+                rate_max: 0,
+            });
+        }
+    }
+    wishes
+}
+
+fn ordered(desired: &Desired, slot: &SlotKey) -> Option<Wish> {
+    let order = moving::order_of(desired, slot)?;
+    let to: NodeId = order.to.parse().ok()?;
+    let is_valid = order.id != 0 && to != desired.me() && desired.catalog.member(&to).is_some();
+    Some(Wish {
+        slot: *slot,
+        group: Group::of(desired, slot).ok().filter(|_| is_valid)?,
+        order: order.id,
+        rate_max: order.rate_max,
+        targets: vec![to],
+        obstacle: None,
+    })
+}
+
+/// Removes the orders for this node that are not among its wishes. For example, their service was removed.
+fn remove_other_orders(desired: &Desired, out: &mut Outbox, wishes: &[Wish]) {
+    for (key, _, _) in desired.registry.of_kind("default", kind::VOLUME_MOVE) {
+        let order = desired.registry.read_as::<VolumeMove>(key);
+        let is_over = order.is_some_and(|(order, _)| {
+            order.from == desired.me().to_string()
+                && wishes.iter().all(|wish| wish.order != order.id)
+        });
+        if is_over {
+            out.record_fact(desired, key.clone(), None);
+        }
+    }
+}
+
+/// Whether a slot has no owner because this node is drained, or no longer meets the service's constraints.
+fn must_leave(known: &Knowledge, slot: &SlotKey) -> bool {
+    let (input, me) = (&known.placing.input, known.me());
+    let found = input.services.get(&slot.0).zip(input.nodes.get(&me));
+    known.placing.slots.get(slot) == Some(&None)
+        && found.is_some_and(|(spec, node)| !placement::may_run(spec, me, node))
+}
