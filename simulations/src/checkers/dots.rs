@@ -1,26 +1,35 @@
 //! No two writes have the same dot. The dot of a write is its author and the author's number for the write. The rule
-//! ignores writes of a hostile member.
+//! ignores writes of a hostile member, and writes that were lost with a disk before another node had seen them.
 //!
 //! Why: a version vector says "I have all writes of this author up to here". If an author uses a dot twice,
 //! every node that has the first write ignores the second one for ever.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_scheduler::registry::Actor;
 
-use super::Checker;
+use super::{Checker, Happening};
 use crate::World;
 
-/// The hash of every write that was seen, by dot.
+/// The hash of every write that was seen, and the machines that have seen it, by dot.
 #[derive(Debug, Default)]
 pub(super) struct Dots {
-    writes: BTreeMap<(Actor, u64), u128>,
+    writes: BTreeMap<(Actor, u64), (u128, BTreeSet<usize>)>,
     roots: BTreeMap<usize, u64>,
 }
 
 impl Checker for Dots {
     fn name(&self) -> &'static str {
         "a dot is never used twice"
+    }
+
+    fn heard(&mut self, _world: &World, happening: &Happening) {
+        if let Happening::DiskSetBack { machine } = happening {
+            self.writes
+                .retain(|_, (_, seen_by)| !seen_by.iter().eq([machine]));
+            // The writes on the old disk count again.
+            self.roots.remove(machine);
+        }
     }
 
     fn after_event(&mut self, world: &World, machine: usize) -> Result<(), String> {
@@ -37,8 +46,12 @@ impl Checker for Dots {
                     continue;
                 }
                 let dot = (signed.write.author, signed.write.dot());
-                let known = *self.writes.entry(dot).or_insert(signed.hash);
-                if known != signed.hash {
+                let (known, seen_by) = self
+                    .writes
+                    .entry(dot)
+                    .or_insert((signed.hash, BTreeSet::new()));
+                seen_by.insert(machine);
+                if *known != signed.hash {
                     return Err(format!(
                         "dot {} of {} belongs to two writes, one of them of {key}",
                         dot.1, dot.0.node

@@ -5,7 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_membership::NodeId;
-use shoal_scheduler::task::{ServiceId, Slot};
+use shoal_scheduler::{
+    placement::Input,
+    spec::Availability,
+    task::{ServiceId, Slot},
+};
 
 use super::Checker;
 use crate::World;
@@ -40,7 +44,7 @@ impl Checker for Once {
         let Some(peer) = first else {
             return Err("no agent runs".to_owned());
         };
-        let (_, plan) = peer.placement();
+        let (input, plan) = peer.placement();
         // The runs of a job end, so none has to run now.
         let jobs: BTreeSet<ServiceId> = peer.jobs().map(|(id, _)| id).collect();
         copies.retain(|(service, _), _| !jobs.contains(service));
@@ -52,12 +56,28 @@ impl Checker for Once {
         let is_hostile_slot =
             |slot: &(ServiceId, Slot)| liar.is_some() && plan.owner(slot.0, slot.1) == liar;
         copies.retain(|slot, _| !is_hostile_slot(slot));
-        let wanted: BTreeMap<(ServiceId, Slot), usize> = plan
+        let mut wanted: BTreeMap<(ServiceId, Slot), usize> = plan
             .iter()
             .filter(|(service, slot, _)| !is_hostile_slot(&(*service, *slot)))
             .filter(|(service, ..)| !jobs.contains(service) && !lost.contains(service))
             .map(|(service, slot, _)| ((service, slot), 1))
             .collect();
+        // If most voters are gone, only a manager can start new ones. Without a lease, a singleton must not run.
+        let has_manager = world.running().iter().any(|one| world.accepts_orders(*one));
+        if !has_manager && peer.voters().is_none_or(|voters| !voters.are_enough) {
+            let is_singleton = |id: &ServiceId| {
+                input
+                    .services
+                    .get(id)
+                    .is_some_and(|spec| spec.is_singleton())
+            };
+            wanted.retain(|slot, _| !is_singleton(&slot.0) || copies.contains_key(slot));
+        }
+        // A node may start a task just before it hears that it is paused. No other node confirms that slot, so the plan
+        // lacks it. If no other node can run the slot, the task stays.
+        let pending = kept_by_paused(world, &input)
+            .filter(|slot| plan.pending_reason(slot.0, slot.1).is_some());
+        wanted.extend(pending.map(|slot| (slot, 1)));
         let all: BTreeSet<_> = copies.keys().chain(wanted.keys()).copied().collect();
         let count = |of: &BTreeMap<_, usize>, slot: &_| of.get(slot).copied().unwrap_or(0);
         let wrong = all.iter().find_map(|slot| {
@@ -74,6 +94,21 @@ impl Checker for Once {
             )),
         }
     }
+}
+
+/// The slots that run on paused nodes.
+fn kept_by_paused<'a>(
+    world: &'a World,
+    input: &'a Input,
+) -> impl Iterator<Item = (ServiceId, Slot)> + 'a {
+    let paused = world.machines.iter().filter(|machine| {
+        let node = input.nodes.get(&machine.id());
+        node.is_some_and(|node| node.availability == Availability::Pause)
+    });
+    let tasks = paused.flat_map(|machine| machine.tasks.values());
+    tasks
+        .filter(|task| task.is_running)
+        .map(|task| (task.report.service, task.report.slot))
 }
 
 fn is_alive(world: &World, node: &NodeId) -> bool {

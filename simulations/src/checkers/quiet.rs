@@ -77,11 +77,13 @@ impl Checker for Quiet {
     }
 }
 
-/// The number of machines that run singletons.
+/// The number of machines that run singletons, or that may ask in vain for their leases because most voters are gone.
 fn holders(world: &World) -> usize {
     let runs = |machine: &&Machine| {
         let mut tasks = machine.tasks.values().filter(|task| task.is_running);
+        let voters = machine.peer.as_ref().and_then(|peer| peer.voters());
         tasks.any(|task| task.spec.is_singleton())
+            || voters.is_some_and(|voters| !voters.are_enough)
     };
     world.machines.iter().filter(runs).count()
 }

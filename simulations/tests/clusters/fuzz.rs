@@ -88,6 +88,21 @@ fn two_managers_that_disagree_about_each_other_need_a_third_one() {
     assert_eq!(fuzz::run_case(&case).violation, None);
 }
 
+/// In the first run, a paused node keeps a task that no plan has. In the second, all managers are wiped, and most voters
+/// with them. The checker took both for faults.
+#[test]
+fn runs_that_end_with_a_paused_node_or_without_managers_pass() {
+    passes(500_388);
+    passes(500_493);
+}
+
+/// In both runs, a restored disk loses a write that no other node has seen. So its number may be used again.
+#[test]
+fn runs_in_which_a_write_is_lost_before_it_has_spread_pass() {
+    passes(500_622);
+    passes(500_693);
+}
+
 #[test]
 fn a_seed_gives_the_same_run_on_any_thread() {
     let run = |seed| {
