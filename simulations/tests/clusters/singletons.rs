@@ -116,6 +116,12 @@ fn a_singleton_on_the_small_side_of_a_partition_stops_and_runs_on_the_other_side
         world.links.mend();
         pass(&mut world, TAKEOVER);
         assert!(world.runs_exactly("bot", 1), "seed {seed}");
+        let peer = world.machines[others[0]].peer.as_mut();
+        let report = peer.unwrap().view().partitions[0].to_string();
+        assert!(
+            report.contains(&format!("bot.1 on n{}", home + 1)),
+            "{report}"
+        );
     }
 }
 

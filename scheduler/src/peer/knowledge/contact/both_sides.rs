@@ -222,8 +222,9 @@ fn report_slot(
         let Some(last) = runs.iter().max_by_key(|run| run.to) else {
             continue;
         };
-        let stopped_alone = stops_alone && was_alone && last.to <= span.to;
-        if last.was_stopped && (ran_twice || stopped_alone) {
+        // A singleton stops on each side without a majority of the voters.
+        let must_stop = (stops_alone && was_alone) || service.spec.is_singleton();
+        if last.was_stopped && (ran_twice || (must_stop && last.to <= span.to)) {
             report.stopped.push(StoppedTask {
                 slot: name.clone(),
                 node: desired.name_for_people(&last.node),

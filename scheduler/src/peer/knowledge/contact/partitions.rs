@@ -131,7 +131,9 @@ impl Knowledge {
             self.contact.partitions.due = Some(now.saturating_add(SETTLES_IN));
             return;
         }
-        let had_effects = !report.ran_twice.is_empty() || !report.conflicts.is_empty();
+        let had_effects = !report.ran_twice.is_empty()
+            || !report.stopped.is_empty()
+            || !report.conflicts.is_empty();
         let is_long = |(node, met): (&NodeId, &Met)| {
             met.after() >= WORTH_A_REPORT && has_run_on(&self.nodes, &self.clock, node, met)
         };
