@@ -20,7 +20,15 @@ use stateright::{Checker, HasDiscoveries, Model};
 const SECONDS: u64 = 60;
 
 /// All scenes. The first set of voters votes alone from the start.
-static SCENES: [Scene; 4] = [
+static SCENES: [Scene; 5] = [
+    Scene {
+        name: "one voter",
+        voters: &[0],
+        next: &[],
+        steps: 6,
+        faults: 2,
+        bug: None,
+    },
     Scene {
         name: "one voter is replaced by another",
         voters: &[0],
@@ -56,7 +64,7 @@ static SCENES: [Scene; 4] = [
 ];
 
 /// Known bugs, each with the number of the scene that must find it.
-static BUGS: [(Bug, usize); 2] = [(Bug::LeasesForgotten, 1), (Bug::VotersSettledAtOnce, 0)];
+static BUGS: [(Bug, usize); 2] = [(Bug::LeasesForgotten, 0), (Bug::VotersSettledAtOnce, 1)];
 
 fn main() -> ExitCode {
     let seconds = env::args().nth(1).map_or(Ok(SECONDS), |text| text.parse());
