@@ -1,7 +1,9 @@
 //! `GET /shoal/v1/volumes`: the local volumes of services on all machines, with their sizes.
 //!
-//! The registry says which slot uses which volume. Only the engines know the sizes, and the volumes that slots have left
-//! when they moved. So each machine that is up is asked.
+//! The registry says which slot uses which volume. Only the engines know the sizes, and which volumes stayed
+//! behind after a move. So this handler asks each machine that is up.
+
+use std::time::Duration;
 
 use axum::{extract::State, response::Response};
 use futures_util::{StreamExt, stream};
@@ -11,6 +13,7 @@ use shoal_scheduler::view::{ClusterView, NodeStatus, harmless};
 
 use super::{
     body,
+    date::rfc3339,
     error::ApiError,
     handle::{Handle, Question},
     orders::ask,
@@ -40,7 +43,7 @@ pub(super) async fn list(State(handle): State<Handle>) -> Result<Response, ApiEr
     let questions: Vec<(NodeId, Vec<String>)> = questions.collect();
     let answers = stream::iter(questions).map(|(node, names)| {
         let source = handle.volumes.clone();
-        async move { (node, source.on(node, names).await) }
+        async move { (node, source.list_on(node, names).await) }
     });
     let answers: Vec<_> = answers.buffered(ASKED_AT_ONCE).collect().await;
     for (node, found) in answers {
@@ -74,16 +77,17 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
         .nodes
         .get(&node)
         .map_or(id.as_str(), |node| node.hostname.as_str());
+    let first_used_at = found.copy_of.map(|at| rfc3339(Duration::from_millis(at)));
     volumes.push(json!({
         "Name": harmless(&found.name),
         "NodeID": id,
         "Node": name,
         "Service": harmless(service),
         "Slot": null,
-        "IsLeft": !is_used || found.is_copy || found.is_partial,
-        "IsCopy": found.is_copy,
+        "IsLeft": !is_used || found.copy_of.is_some() || found.is_partial,
+        "IsCopy": found.copy_of.is_some(),
         "IsPartial": found.is_partial,
         "Bytes": found.bytes,
-        "FirstUsedAt": found.created_at.as_deref().map(harmless),
+        "FirstUsedAt": first_used_at.or_else(|| found.created_at.as_deref().map(harmless)),
     }));
 }

@@ -30,7 +30,7 @@ fn node_of(handle: &Handle, parameters: &Parameters) -> Result<NodeId, ApiError>
     Ok(lookup::node(&view, parameters.text("node"), Purpose::Write)?.id)
 }
 
-fn order_of(
+fn new_order(
     handle: &Handle,
     parameters: &Parameters,
     node: Option<NodeId>,
@@ -66,7 +66,7 @@ pub(super) async fn order(
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
-    let order = order_of(&handle, &parameters, Some(node_of(&handle, &parameters)?))?;
+    let order = new_order(&handle, &parameters, Some(node_of(&handle, &parameters)?))?;
     carry_out_and_answer(&handle, order, concern).await
 }
 
@@ -76,7 +76,7 @@ pub(super) async fn cancel(
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
-    carry_out_and_answer(&handle, order_of(&handle, &parameters, None)?, concern).await
+    carry_out_and_answer(&handle, new_order(&handle, &parameters, None)?, concern).await
 }
 
 /// `GET .../plan` with `&node=`: checks the order, and tells the size of the data and the rate of the link.
@@ -88,7 +88,7 @@ pub(super) async fn plan(
         slot_of(&handle, &parameters)?,
         node_of(&handle, &parameters)?,
     );
-    let order = order_of(&handle, &parameters, Some(to))?;
+    let order = new_order(&handle, &parameters, Some(to))?;
     let warnings = dry_run(
         &handle,
         vec![("the order would be refused".to_owned(), order)],

@@ -10,7 +10,7 @@ use crate::{
 /// Asks machines about their volumes.
 pub(crate) trait VolumeSource: Send + Sync + 'static {
     /// The volumes of services on a node, and those with these names. `None`: the node does not tell them.
-    fn on(&self, node: NodeId, names: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>>;
+    fn list_on(&self, node: NodeId, names: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>>;
 
     /// Estimates a move of volumes between two nodes. The error is for users.
     fn estimate(
@@ -22,7 +22,7 @@ pub(crate) trait VolumeSource: Send + Sync + 'static {
 }
 
 impl VolumeSource for Mover {
-    fn on(&self, node: NodeId, names: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
+    fn list_on(&self, node: NodeId, names: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
         Box::pin(self.volumes_on(node, names))
     }
 

@@ -28,8 +28,8 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await?
 }
 
-/// Visits everything below a folder, without following links. `visit` gets the path below the folder, and what it has
-/// returned for the folder that contains the file.
+/// Visits everything below a folder, without following links. `visit` gets each entry's relative path, its metadata,
+/// and the flag that `visit` returned for the entry's parent folder.
 fn walk(
     root: &Path,
     mut visit: impl FnMut(&Path, &Metadata, bool) -> io::Result<bool>,
@@ -128,7 +128,8 @@ pub(super) struct Checkpoint {
     /// The time since 1970.
     wall: Duration,
     at: Instant,
-    /// A hash of the path and the inode of each folder. If a folder gets the name of another, its files keep their times.
+    /// A hash of the path and the inode of each folder. It detects a folder that was renamed to replace another one.
+    /// The times of the files don't show that, because a rename leaves them unchanged.
     folders: HashSet<u64>,
 }
 
@@ -138,11 +139,11 @@ impl Checkpoint {
     pub(super) fn take(
         folder: &Path,
         earlier: Option<&Self>,
-        is_written: bool,
+        has_writers: bool,
     ) -> io::Result<(Self, Option<Vec<u8>>)> {
         let (wall, at, mut folders) = (wall_time::now(), Instant::now(), HashSet::new());
         // After a flush, the next write through a memory map changes the file's times again.
-        if is_written {
+        if has_writers {
             flush(folder)?;
         }
         let is_steady =
@@ -153,7 +154,7 @@ impl Checkpoint {
         walk(folder, |path, metadata, is_in_new_folder| {
             let is_recent = changed_at(metadata) >= since;
             if metadata.is_dir() {
-                // A new entry changes both times of a folder, but a new name for the folder changes only this one.
+                // A new entry changes a folder's ctime and mtime. Renaming the folder changes only its ctime.
                 let was_renamed = (metadata.ctime(), metadata.ctime_nsec())
                     != (metadata.mtime(), metadata.mtime_nsec());
                 let hash =
@@ -181,7 +182,7 @@ impl Checkpoint {
 mod tests {
     use super::*;
 
-    /// The files that a change makes, while the clock is set back by some time.
+    /// The files that are listed as changed after `change` has run and the clock was set back by `set_back`.
     fn changed_after(folder: &Path, set_back: Duration, change: impl FnOnce()) -> Option<Vec<u8>> {
         let (mut earlier, all) = Checkpoint::take(folder, None, false).unwrap();
         assert_eq!(all, None);

@@ -3,7 +3,7 @@
 //! rsync does the copying. The agents only carry its bytes, over the cluster's own connections. This module decides
 //! nothing: the peer says what to copy, and when the tasks stop (`scheduler/src/peer/running/moves.rs`).
 //!
-//! The other node collects the files in a volume with a name of its own, so no task can start with a partial copy. Only
+//! The receiver collects the files in a volume with a temporary name, so no task can start with a partial copy. Only
 //! an exact copy gets the real name. A move never replaces data, except for a copy that an earlier move has left.
 
 mod carrier;

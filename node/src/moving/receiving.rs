@@ -1,11 +1,6 @@
 //! Takes the volumes of another node: collects their files in partial copies, and gives the exact copies their names.
 
-use std::{
-    collections::HashMap,
-    fs, io,
-    path::Path,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::{collections::HashMap, fs, io, path::Path, time::Duration};
 
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use shoal_membership::NodeId;
@@ -49,7 +44,7 @@ impl Receiver<'_> {
         let shared = self.shared;
         let mut replaced = Vec::new();
         for offered in volumes {
-            replaced.push(self.replaced_by(offered).await?);
+            replaced.push(self.check_replaceable(offered).await?);
         }
         for service in services {
             self.fetch_image(*service).await?;
@@ -79,8 +74,8 @@ impl Receiver<'_> {
                 }
                 return Err(self.no_room(free, needed, replaced.as_ref()));
             }
-            // With an outdated copy as its beginning, only the differences cross the link. That copy stays as it is,
-            // because it is the last resort if the other node is lost meanwhile.
+            // Fill the partial copy from the outdated copy, so that only the differences cross the link. The outdated
+            // copy stays unchanged, because it is the last resort if the sender is lost meanwhile.
             if let Some(outdated) = replaced.filter(|_| is_new)
                 && self.usage(&outdated).await?.bytes <= free - SPARE_BYTES
             {
@@ -134,7 +129,10 @@ impl Receiver<'_> {
 
     /// Checks that a volume with the real name may be replaced, if there is one: it must be empty, or an unchanged copy
     /// of the same data. Returns it if it is such a copy.
-    async fn replaced_by(&self, offered: &Offered) -> Result<Option<LocalVolume>, CopyFailure> {
+    async fn check_replaceable(
+        &self,
+        offered: &Offered,
+    ) -> Result<Option<LocalVolume>, CopyFailure> {
         let (shared, name, me) = (self.shared, &offered.volume.name, self.shared.own_name());
         let engine_failure = |refusal| shared.engine_failure(refusal);
         let Some(existing) = shared.engine.volume(name).await.map_err(engine_failure)? else {
@@ -162,14 +160,11 @@ impl Receiver<'_> {
                 .is_none_or(|sender| sender == self.from.to_string());
             is_sender && mark.first_used_at == offered.volume.first_used_at
         });
-        // A person may have written to the copy, for example to restore a backup.
-        let marked_at = CopyMark::time_of(&existing.data).ok().filter(|_| is_copy);
-        let marked_at = marked_at.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        match marked_at {
-            Some(at) if self.usage(&existing).await?.changed_at <= at.as_secs() => {
-                Ok(Some(existing))
-            }
-            _ => Err(CopyFailure::lasting(format!(
+        match is_copy
+            && CopyMark::is_newer_than(&existing.data, self.usage(&existing).await?.changed_at)
+        {
+            true => Ok(Some(existing)),
+            false => Err(CopyFailure::lasting(format!(
                 "{me} has a volume {name} with other data. To delete it: shoal volume rm {name}, on {me}"
             ))),
         }
@@ -211,7 +206,7 @@ impl Receiver<'_> {
             files::blocking(move || files::flush(&folder))
                 .await
                 .map_err(failure)?;
-            let is_outdated = self.replaced_by(offered).await?.is_some();
+            let is_outdated = self.check_replaceable(offered).await?.is_some();
             let real = shared
                 .engine
                 .create_volume(name, offered.labels.clone())
@@ -240,8 +235,8 @@ impl Receiver<'_> {
     }
 }
 
-/// Gives the data of a copy to the real volume, in one step. Unless that volume `is_outdated`, the kernel makes sure that
-/// it is empty.
+/// Atomically moves the data of a copy into the real volume. If `is_outdated`, the two folders are exchanged.
+/// Otherwise, the rename fails unless the real volume is empty.
 fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()> {
     match is_outdated {
         true => Ok(renameat2(

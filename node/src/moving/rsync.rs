@@ -57,7 +57,7 @@ const ERRORS_BYTES_MAX: u64 = 4 << 10;
 #[derive(Clone, Copy)]
 pub(super) enum Compare<'a> {
     /// By their sizes and times.
-    Times,
+    SizeAndTime,
     /// By checksums of their contents.
     Contents,
     /// It compares these files in full, and no others. Each path ends with a zero byte.
@@ -94,7 +94,7 @@ pub(super) struct Run<'a> {
     /// The maximum rate, in bytes per second. 0: no limit.
     pub(super) rate_max: u64,
     /// Whether tasks still write to the folder.
-    pub(super) is_written: bool,
+    pub(super) has_writers: bool,
     /// Counts the bytes of files that have arrived.
     pub(super) sent: &'a AtomicU64,
 }
@@ -148,7 +148,7 @@ impl Run<'_> {
             .arg("--rsh")
             .arg(socket.command());
         command.args(match self.compare {
-            Compare::Times => &["--delete"][..],
+            Compare::SizeAndTime => &["--delete"][..],
             // Two names of one file may have become two files with the same contents.
             Compare::Contents if copy_has_hard_links => &["--delete", "--ignore-times"],
             Compare::Contents => &["--delete", "--checksum"],
@@ -160,8 +160,8 @@ impl Run<'_> {
                 "--files-from=-",
             ],
         });
-        // In place, only the changed blocks of a large file are written. But a file with several names may have become
-        // several files, and then each would overwrite the others.
+        // `--inplace` writes only the changed blocks of a large file. But it is unsafe if the copy has hard links: they
+        // may be separate files on the sender by now, and would overwrite each other in the copy.
         command.arg(if copy_has_hard_links {
             "--partial"
         } else {
@@ -190,7 +190,8 @@ impl Run<'_> {
             }
         };
         let counting = count(rsync.0.stdout.take(), self.sent);
-        let ending = async { tokio::join!(listing, counting, start_of(errors), rsync.0.wait()) };
+        let ending =
+            async { tokio::join!(listing, counting, first_errors(errors), rsync.0.wait()) };
         let carrying = async {
             let (mut from_rsync, mut to_rsync) = socket.accept().await?.into_split();
             let receiving = async {
@@ -217,8 +218,8 @@ impl Run<'_> {
         };
         match status.map_err(no_start)?.code() {
             Some(0) => Ok(()),
-            Some(VANISHED) if self.is_written => Ok(()),
-            Some(PARTIAL) if self.is_written => {
+            Some(VANISHED) if self.has_writers => Ok(()),
+            Some(PARTIAL) if self.has_writers => {
                 Err(RunFailure::Disturbed(failure(&errors, &call.node)))
             }
             Some(MISSING) => Err(CopyFailure::lasting(no_rsync(node)).into()),
@@ -277,10 +278,10 @@ async fn count(output: Option<impl AsyncRead + Unpin>, counter: &AtomicU64) {
 }
 
 /// Reads all errors of a process, and returns their beginning.
-async fn start_of(errors: Option<impl AsyncRead + Unpin>) -> String {
+async fn first_errors(errors: Option<impl AsyncRead + Unpin>) -> String {
     let mut start = Vec::new();
     if let Some(mut errors) = errors {
-        // The process's status counts, even without its words.
+        // Ignore read errors: the exit status still shows whether the process has failed.
         let _ = (&mut errors)
             .take(ERRORS_BYTES_MAX)
             .read_to_end(&mut start)

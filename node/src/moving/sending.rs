@@ -49,7 +49,7 @@ struct Sender<'a> {
     shared: &'a Shared,
     copy: &'a VolumeCopy,
     volumes: Vec<LocalVolume>,
-    /// How many bytes the other node has: those that it had before, and those that were sent.
+    /// How many bytes of files rsync has sent, or has found on the other node.
     done: AtomicU64,
 }
 
@@ -81,12 +81,12 @@ pub(super) async fn copy(
             )
             .await;
     }
-    let bytes = sender.offer().await?;
+    let (had, bytes) = sender.offer().await?;
     let checkpoints = tokio::select! {
         checkpoints = sender.catch_up() => checkpoints?,
-        failure = sender.watch(bytes, tell_progress) => return Err(failure),
+        failure = sender.watch(had, bytes, tell_progress) => return Err(failure),
     };
-    // Another container would make the last pass fail, after the tasks have stopped.
+    // Check again now: a writer that is not a task would make the last pass fail, after the tasks have stopped.
     sender.check_writers().await?;
     *locked(&shared.copied) = Some(Copied {
         to: copy.to,
@@ -137,8 +137,8 @@ impl Sender<'_> {
         offered.collect()
     }
 
-    /// Asks the other node to get ready. Returns the size of the volumes.
-    async fn offer(&self) -> Result<u64, CopyFailure> {
+    /// Asks the other node to get ready. Returns how many bytes it has already, and the size of the volumes.
+    async fn offer(&self) -> Result<(u64, u64), CopyFailure> {
         let mut volumes = self.offered();
         for (offered, here) in volumes.iter_mut().zip(&self.volumes) {
             let usage = files::usage(&here.data, Duration::MAX).await;
@@ -157,12 +157,16 @@ impl Sender<'_> {
             &Request::Offer { volumes, services },
         )
         .await?;
-        self.done.store(had, Ordering::Relaxed);
-        Ok(bytes)
+        Ok((had, bytes))
     }
 
-    /// Tells the progress. Returns if there is none any more. `bytes`: the size of the volumes.
-    async fn watch(&self, bytes: u64, tell_progress: &(impl Fn(u64, u64) + Sync)) -> CopyFailure {
+    /// Reports the progress. Returns only when the copy has stalled. The other node `had` some of the `bytes` before.
+    async fn watch(
+        &self,
+        had: u64,
+        bytes: u64,
+        tell_progress: &(impl Fn(u64, u64) + Sync),
+    ) -> CopyFailure {
         let limit = SILENCE_MAX + Duration::from_secs(bytes / SLOW_BYTES_PER_SECOND);
         let (mut done, mut since) = (0, Instant::now());
         while since.elapsed() < limit {
@@ -170,7 +174,7 @@ impl Sender<'_> {
             if now != done {
                 (done, since) = (now, Instant::now());
             }
-            tell_progress(done.min(bytes), bytes);
+            tell_progress(done.max(had).min(bytes), bytes);
             tokio::time::sleep(PROGRESS_EVERY).await;
         }
         CopyFailure::interruption(format!("rsync has sent nothing for {} s", limit.as_secs()))
@@ -180,7 +184,7 @@ impl Sender<'_> {
     async fn catch_up(&self) -> Result<Vec<Arc<Checkpoint>>, CopyFailure> {
         for volume in &self.volumes {
             // The next pass sends the files that this one has missed.
-            if let Err(RunFailure::Other(failure)) = self.run(volume, Compare::Times).await {
+            if let Err(RunFailure::Other(failure)) = self.run(volume, Compare::SizeAndTime).await {
                 return Err(failure);
             }
         }
@@ -209,10 +213,10 @@ impl Sender<'_> {
     async fn pass(&self, earlier: &[Arc<Checkpoint>]) -> Result<Vec<Arc<Checkpoint>>, RunFailure> {
         let (mut earlier, mut checkpoints) = (earlier.iter().cloned(), Vec::new());
         for volume in &self.volumes {
-            let (folder, earlier, is_written) =
+            let (folder, earlier, has_writers) =
                 (volume.data.clone(), earlier.next(), !self.copy.is_last);
             let taken =
-                files::blocking(move || Checkpoint::take(&folder, earlier.as_deref(), is_written))
+                files::blocking(move || Checkpoint::take(&folder, earlier.as_deref(), has_writers))
                     .await;
             let (checkpoint, changed) =
                 taken.map_err(|error| self.shared.file_failure(&volume.name, &error))?;
@@ -221,7 +225,7 @@ impl Sender<'_> {
             }
             self.run(
                 volume,
-                changed.map_or(Compare::Contents, |_| Compare::Times),
+                changed.map_or(Compare::Contents, |_| Compare::SizeAndTime),
             )
             .await?;
             checkpoints.push(Arc::new(checkpoint));
@@ -238,7 +242,7 @@ impl Sender<'_> {
             folder: &volume.data,
             compare,
             rate_max: self.copy.rate_max,
-            is_written: !self.copy.is_last,
+            has_writers: !self.copy.is_last,
             sent: &self.done,
         };
         run.send(call, &self.shared.own_name()).await

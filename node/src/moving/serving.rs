@@ -26,7 +26,7 @@ type Turn = (CancellationToken, Arc<tokio::sync::Mutex<()>>);
 
 impl Turns {
     /// Does the work when the earlier request of this node has ended. Gives it up when a later one arrives.
-    async fn take(&self, from: NodeId, work: impl Future<Output = ()>) {
+    async fn replace_earlier(&self, from: NodeId, work: impl Future<Output = ()>) {
         let (own, lock) = {
             let mut turns = locked(&self.0);
             let (latest, lock) = turns.entry(from).or_default();
@@ -56,12 +56,12 @@ pub(super) async fn serve(
                 let work = async {
                     wire::answer(send, &receiver.get_ready(&volumes, &services).await).await
                 };
-                shared.turns.take(from, work).await;
+                shared.turns.replace_earlier(from, work).await;
             }
             Ok(Request::Write { volume }) => {
                 shared
                     .turns
-                    .take(from, receiver.write(&volume, send, &mut recv))
+                    .replace_earlier(from, receiver.write(&volume, send, &mut recv))
                     .await
             }
             Ok(Request::Place { volumes }) => {
@@ -72,7 +72,7 @@ pub(super) async fn serve(
                         receiver.clean_up(&volumes).await;
                     }
                 };
-                shared.turns.take(from, work).await;
+                shared.turns.replace_earlier(from, work).await;
             }
             Ok(Request::Survey { names }) => {
                 wire::answer(send, &survey::here(shared, &names).await).await

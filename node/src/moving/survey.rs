@@ -37,8 +37,8 @@ pub(crate) struct FoundVolume {
     pub(crate) created_at: Option<String>,
     /// The space that it takes, in bytes. `None`: its files can't be read, or are too many to count in time.
     pub(crate) bytes: Option<u64>,
-    /// Whether a move has left it.
-    pub(crate) is_copy: bool,
+    /// If it is an unchanged copy that a move has left: when its data was first used, in milliseconds since 1970.
+    pub(crate) copy_of: Option<u64>,
     /// Whether it collects the files of a move that is not complete.
     pub(crate) is_partial: bool,
 }
@@ -114,13 +114,13 @@ pub(super) async fn here(
         }
         // One large volume leaves time for the others.
         let limit = COUNTING_TIME_MAX.saturating_sub(started.elapsed()) / 2;
+        let usage = files::usage(&volume.data, limit).await.ok();
+        let is_unchanged =
+            usage.is_none_or(|usage| CopyMark::is_newer_than(&volume.data, usage.changed_at));
         found.push(FoundVolume {
             service,
-            bytes: files::usage(&volume.data, limit)
-                .await
-                .ok()
-                .map(|usage| usage.bytes),
-            is_copy: mark.is_some(),
+            bytes: usage.map(|usage| usage.bytes),
+            copy_of: mark.filter(|_| is_unchanged).map(|mark| mark.first_used_at),
             is_partial: partial.is_some(),
             name: volume.name,
             created_at: volume.created_at,

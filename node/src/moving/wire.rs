@@ -1,6 +1,7 @@
 //! The requests about volumes that nodes send to each other, and their answers.
 //!
-//! Each request has a stream of its own, and is its header. Requests and answers are JSON, so they can gain fields.
+//! Each request opens its own stream, and is sent as the stream's header. Requests and answers are JSON, so they can
+//! gain fields.
 
 use std::collections::HashMap;
 

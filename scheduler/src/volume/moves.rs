@@ -85,6 +85,9 @@ impl KnownMove {
         let reason = &report.reason;
         let words = match report.stage {
             MoveStage::Waiting => format!("waits to move to {to}: {reason}"),
+            MoveStage::Copying if report.bytes == 0 => {
+                format!("{MOVING}{to}: fetching the image, and counting the files")
+            }
             MoveStage::Copying => {
                 let percent = report.bytes_done.saturating_mul(100);
                 // Files may have grown since they were counted.

@@ -210,9 +210,10 @@ fn a_drained_machine_runs_its_task_until_the_data_has_moved() {
     });
     pass(&mut world, SECOND * 190);
     assert_eq!(places(&world), [0]);
-    assert_eq!(
-        view(&mut world, 1).pending[0].reason,
-        "moving to n2: 0% copied"
+    assert!(
+        view(&mut world, 1).pending[0]
+            .reason
+            .starts_with("moving to n2: ")
     );
     arrives(&mut world, 1, SECOND * 40);
 }
@@ -293,6 +294,18 @@ fn an_order_survives_a_reboot_and_a_cut_cable() {
     arrives(&mut world, 0, SECOND * 30);
     world.links.mend();
     arrives(&mut world, 1, SECOND * 120);
+}
+
+/// Found by a user: the order ended, because the other machine was back before its container engine.
+#[test]
+fn an_order_waits_while_the_other_machine_can_run_no_task() {
+    let mut world = with(&[DB], 3, 12);
+    give(&mut world, |world, by| move_to(world, by, Some(1)));
+    world.change_facts(1, |facts| facts.runtimes.clear());
+    pass(&mut world, SECOND * 20);
+    assert_eq!(states(&world, 2)[0].0, MoveStage::Waiting);
+    world.change_facts(1, |_| ());
+    arrives(&mut world, 1, SECOND * 60);
 }
 
 #[test]

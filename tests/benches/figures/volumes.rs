@@ -7,7 +7,7 @@ use shoal_tests::{LAB_IMAGE, Lab, within};
 use super::{STARTED, print_row, shown};
 
 const MACHINES: [usize; 2] = [1, 2];
-/// The task prints the time since the computer's boot every 10 ms. All machines of a lab have the same.
+/// The task prints the time since the computer's boot every 10 ms. All machines of a lab share that clock.
 const TICKING: &str =
     "trap exit TERM; while :; do read -r now _ </proc/uptime; echo $$now; sleep 0.01; done";
 

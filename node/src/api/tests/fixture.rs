@@ -64,7 +64,7 @@ impl SiteTasks for NoListener {
 struct NoVolumes;
 
 impl VolumeSource for NoVolumes {
-    fn on(&self, _: NodeId, _: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
+    fn list_on(&self, _: NodeId, _: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
         Box::pin(async { None })
     }
 

@@ -8,7 +8,7 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    time::SystemTime,
+    time::UNIX_EPOCH,
 };
 
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,8 @@ pub(crate) struct CopyMark {
     pub(crate) service: String,
     /// Identifies the data: see [`MovedVolume`](shoal_scheduler::volume::MovedVolume).
     pub(crate) first_used_at: u64,
-    /// The id of the node that has sent the copy. That node may make this one the home at any moment, so no other node
-    /// may replace the copy. `None`: the data has moved away from this node.
+    /// The id of the node that has sent the copy. The sender may record this node as the slot's home at any moment,
+    /// so only the sender may replace the copy. `None`: the data has moved away from this node.
     pub(crate) sent_by: Option<String>,
 }
 
@@ -36,9 +36,14 @@ impl CopyMark {
         serde_json::from_slice(&fs::read(path_beside(data)).ok()?).ok()
     }
 
-    /// When the volume whose data is in this folder was marked.
-    pub(crate) fn time_of(data: &Path) -> io::Result<SystemTime> {
-        fs::metadata(path_beside(data))?.modified()
+    /// Whether the volume whose data is in this folder was marked after its last change. A person may have written to the
+    /// copy, for example to restore a backup. `changed_at`: in seconds since 1970.
+    pub(crate) fn is_newer_than(data: &Path, changed_at: u64) -> bool {
+        let marked_at = fs::metadata(path_beside(data)).and_then(|mark| mark.modified());
+        let marked_at = marked_at
+            .ok()
+            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        marked_at.is_some_and(|at| changed_at <= at.as_secs())
     }
 
     /// Marks the volume whose data is in this folder. A mark that a power cut has damaged counts as none.

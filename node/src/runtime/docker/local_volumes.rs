@@ -66,7 +66,7 @@ fn must_be_local(volume: Volume) -> Result<LocalVolume, EngineRefusal> {
     let name = volume.name.clone();
     local(volume).ok_or_else(|| {
         refused(format!(
-            "volume {name} has another driver, or driver options"
+            "volume {name} has another driver or driver options, so it can't be part of a move"
         ))
     })
 }

@@ -44,7 +44,7 @@ impl Running {
     }
 
     /// Checks that a new task writes to no volume whose last changes are being copied. Its writes would be lost.
-    pub(super) fn volumes_stay(
+    pub(super) fn check_no_volume_is_frozen(
         &self,
         tasks: &Tasks,
         id: TaskId,
@@ -71,10 +71,11 @@ impl Running {
                 .own
                 .live()
                 .filter(|task| task.slot_key() == *slot);
-            // An owner would also update the task, although the new version is meant for other nodes.
-            let stays_anyway = self.drained_since.is_none()
+            // Without a drain, a running task keeps running even if its slot has no owner. Don't claim such a slot: as
+            // its owner, this node would update the task to a version that is meant for other nodes.
+            let runs_without_owner = self.drained_since.is_none()
                 && tasks.any(|task| task.report.state == TaskState::Running);
-            if owners.get(slot) == Some(&None) && !stays_anyway {
+            if owners.get(slot) == Some(&None) && !runs_without_owner {
                 owners.to_mut().insert(*slot, Some(known.me()));
             }
         }

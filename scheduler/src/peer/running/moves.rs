@@ -107,7 +107,7 @@ impl Moves {
             .iter()
             .flat_map(|wish| wish.targets.iter().map(move |to| (wish, *to)));
         for (wish, to) in attempts {
-            if self.setbacks.pauses(wish, to, now) {
+            if self.setbacks.is_too_early(wish, to, now) {
                 continue;
             }
             match Move::begin(known, out, wish, to, writers) {
@@ -146,7 +146,7 @@ impl Moves {
                 wish.slot,
                 to,
                 wish.order,
-                "other data moves first",
+                "another move from the same node has to finish first",
             ))
         });
         let stuck = wishes.iter().filter_map(|wish| {

@@ -15,7 +15,8 @@ use crate::{
     volume::{CopyFailure, CopyNews},
 };
 
-/// The last changes may take this much longer than the whole copy before them. Then the tasks start here again.
+/// The last copy times out after the time that the move has taken before it, plus this margin. After a timeout, the
+/// tasks start here again.
 const FINISHING_MARGIN: Duration = Duration::from_secs(120);
 /// The time after which the handover is requested again, because the disk may have failed.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(5);
@@ -120,8 +121,8 @@ impl Move {
                 self.step = Step::Stopping;
             }
             (Step::Finishing(_), Some(())) => {
-                // This comes first, because the agent may end at any moment. If a task starts here after all, it
-                // removes the marks.
+                // Mark the volumes as outdated before the handover, because the agent may end at any moment. If a task
+                // starts here after all, its start removes the marks.
                 out.effects
                     .push_back(Effect::Outdated(group.volumes.values().cloned().collect()));
                 (self.step, self.deadline) = (Step::HandingOver, None);
@@ -154,7 +155,8 @@ impl Move {
         check_node(known, &self.wish.group, self.to).map(|()| true)
     }
 
-    /// Has the other node recorded as the home. Returns false when that is done, and the plan knows it.
+    /// Requests the write that records the other node as the home. Returns false once the home is recorded and the plan
+    /// reflects it.
     fn hand_over(&mut self, known: &Knowledge, out: &mut Outbox) -> bool {
         let (desired, group, now) = (&known.desired, &self.wish.group, known.clock.now.monotonic);
         let is_here = group
@@ -258,7 +260,7 @@ fn check(
             "a task of {service} on {me} writes to the same volume, and can't move along"
         )));
     }
-    group
-        .misfit_on(&known.desired, &known.placing, to)
-        .map_or(Ok(()), |reason| Err(CopyFailure::lasting(reason)))
+    // After a boot, a node can run no task until its engine answers.
+    let misfit = group.misfit_on(&known.desired, &known.placing, to);
+    misfit.map_or(Ok(()), |reason| Err(CopyFailure::interruption(reason)))
 }

@@ -15,8 +15,8 @@ use crate::{
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// The longest pause after an attempt that has not stopped any task.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// If an attempt has stopped the tasks in vain, the pause is this many times as long. So they mostly run.
-const AFTER_STOP: u32 = 15;
+/// Multiplies the pause after a failed attempt that has stopped the tasks, so that the tasks run most of the time.
+const FACTOR_AFTER_STOP: u32 = 15;
 /// For this time, users can see why their order has failed.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
 
@@ -70,7 +70,7 @@ impl Setbacks {
             attempts: attempts.saturating_add(1),
             at: now,
             until: now.saturating_add(if has_stopped {
-                pause * AFTER_STOP
+                pause * FACTOR_AFTER_STOP
             } else {
                 pause
             }),
@@ -89,7 +89,7 @@ impl Setbacks {
     }
 
     /// Whether it is too early for another attempt.
-    pub(super) fn pauses(&self, wish: &Wish, to: NodeId, now: Duration) -> bool {
+    pub(super) fn is_too_early(&self, wish: &Wish, to: NodeId, now: Duration) -> bool {
         let last = self.0.get(&(wish.slot, to));
         last.is_some_and(|last| last.order == wish.order && now < last.until)
     }

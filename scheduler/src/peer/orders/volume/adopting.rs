@@ -100,8 +100,8 @@ fn check_adoption(
     }
     if !has_data {
         return Err(OrderError::Volume(format!(
-            "the cluster knows of no volume {} on {target}. If the machine has it, use --force; otherwise, {name} \
-                 can't start there",
+            "the cluster knows of no volume {} on {target} that a task has used last. If the machine has it, for example \
+             as an outdated copy, use --force; otherwise, {name} can't start there",
             home.volume
         )));
     }

@@ -100,7 +100,7 @@ impl Group {
         }
         match names.iter().find(|name| name.contains("{{")) {
             Some(name) => Err(format!(
-                "volume {name} has another name on each node or for each task"
+                "volume {name} can't move, because its name depends on the node or the task"
             )),
             None => Ok(group),
         }
@@ -177,7 +177,7 @@ impl Group {
         placing: &Placing,
         slot: &SlotKey,
     ) -> (Vec<NodeId>, Option<(NodeId, String)>) {
-        let spec = placing.input.services.get(&slot.0);
+        let spec = desired.catalog.services().get(&slot.0).map(|one| &one.spec);
         let nodes = placing.input.nodes.iter().filter(|(id, node)| {
             let may_run = spec.is_some_and(|spec| placement::may_run(spec, **id, node));
             **id != self.from && may_run && node.availability == Availability::Active
@@ -229,7 +229,9 @@ impl Group {
         let mut misfits = wanted.filter(|slot| plan.owner(slot.0, slot.1) != Some(to));
         if let Some(slot) = misfits.next() {
             let slot = slot_for_people(desired, &slot);
-            return Some(format!("{node} has no room for the task {slot}"));
+            return Some(format!(
+                "{node} can't run {slot} now: it has no room for the task, or its container engine does not answer"
+            ));
         }
         let mut there = placing.plan.slots_of(to);
         let displaced = there.find(|slot| plan.pending_reason(slot.0, slot.1).is_some())?;

@@ -58,7 +58,8 @@ pub(in crate::peer::orders) fn draft_move(
     let Some(to) = to else {
         return match writes.is_empty() {
             true => Err(OrderError::Volume(format!(
-                "there is no order to move {name}. If it moves because of a drain or a constraint, undo that"
+                "there is no order to move {name}. To stop a move after a drain or a changed constraint, make the \
+                 node active again, or change the constraint back"
             ))),
             false => Ok(Draft {
                 writes,
@@ -95,7 +96,7 @@ fn obstacle(known: &Knowledge, group: &Group, to: NodeId) -> Option<String> {
         return Some(format!("its data is on {from} already"));
     }
     if !nodes.contains_key(&group.from) {
-        return Some(format!("{from} has its data, and is down"));
+        return Some(format!("its data is on {from}, which is down"));
     }
     let Some(node) = nodes.get(&to) else {
         return Some(format!("{target} is down"));
@@ -177,7 +178,7 @@ pub(in crate::peer) fn move_of(known: &Knowledge, slot: &SlotKey) -> Option<Know
                 .is_none_or(|report| report.order != order.id) =>
         {
             let state = match known.placing.input.nodes.contains_key(&from) {
-                true => "has not begun yet",
+                true => "has not started the copy yet",
                 false => "is down",
             };
             let reason = format!("{} {state}", desired.name_for_people(&from));
@@ -198,7 +199,7 @@ pub(in crate::peer) fn reason_for_pending(
 ) -> Option<String> {
     let KnownMove { report, words, .. } = move_of(known, slot)?;
     match (report.stage, report.order) {
-        (MoveStage::Failed, 0) => Some(format!("{words}. So the slot {planned}")),
+        (MoveStage::Failed, 0) => Some(format!("{words}. The task {planned}")),
         (MoveStage::Failed, _) => None,
         _ => Some(words),
     }
