@@ -6,7 +6,7 @@ use shoal_membership::NodeId;
 
 /// What people can do about a machine that can't be reached.
 const FIREWALL_ADVICE: &str = "If the machine is running, type there: systemctl status shoal. If the agent runs, a \
-     firewall may block the connection: open UDP port 7900 on both machines, or the ports that --listen names";
+     firewall may block the connection: open UDP port 7900 on both machines (7900 is Shoal's default)";
 
 /// What people can do on a machine that was removed from its cluster. Its agent still answers until its tasks have
 /// stopped.
