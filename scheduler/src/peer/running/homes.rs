@@ -35,8 +35,7 @@ use crate::{
 impl Running {
     /// Records this node as the home of a task's slot, because the task has started.
     pub(super) fn record_home(&mut self, known: &Knowledge, out: &mut Outbox, id: TaskId) {
-        let task = known.tasks.own.get(&id).filter(|task| !task.is_stopping());
-        let (Some(task), Some(spec)) = (task, self.specs.get(&id)) else {
+        let (Some(task), Some(spec)) = (known.tasks.own.get(&id), self.specs.get(&id)) else {
             return;
         };
         if self.housed.contains(&id) {
@@ -44,6 +43,12 @@ impl Running {
         }
         let (slot, me) = (task.slot_key(), known.me());
         let is_owner = known.placing.slots.get(&slot) == Some(&Some(me));
+        // A container may start just after its task was told to stop. Without a home, the slot's next task here would
+        // refuse the volume as a leftover.
+        let starts_late = is_owner && task.report.state < TaskState::Starting;
+        if task.is_stopping() && !starts_late {
+            return;
+        }
         let former = known.desired.catalog.home(&slot);
         let epoch = match former {
             Some(home) if home.node == me.to_string() => home.epoch,

@@ -115,6 +115,21 @@ fn a_node_becomes_the_home_of_a_slot_when_its_task_has_started() {
     assert_eq!(volumes, 1);
 }
 
+/// Found with real engines: an update came while the first container was starting. The volume got no home, so the next
+/// task refused it as a leftover.
+#[test]
+fn a_task_that_starts_after_it_was_told_to_stop_makes_its_node_the_home() {
+    let volume = r#","Mounts":[{"Type":"volume","Source":"data","Target":"/data"}]"#;
+    let (mut running, mut known, mut out) = owner_of_web(volume);
+    known.life.is_settled = true;
+    running.poll(&mut known, &mut out);
+    let id = known.tasks.own.live().map(|task| task.report.id).next();
+    let id = id.expect("the task starts");
+    known.tasks.own.get_mut(&id).unwrap().report.desired = TaskState::Shutdown;
+    running.task_changed(&mut known, &mut out, change(id, TaskState::Starting));
+    assert_eq!(out.orders.waiting(), 1, "the home is recorded");
+}
+
 #[test]
 fn the_missing_home_of_an_adopted_task_is_recorded() {
     assert_eq!(writes_for_adopted(None), 1);
