@@ -45,7 +45,7 @@ impl Running {
         let is_owner = known.placing.slots.get(&slot) == Some(&Some(me));
         // A container may start just after its task was told to stop. Without a home, the slot's next task here would
         // refuse the volume as a leftover.
-        let starts_late = is_owner && task.report.state < TaskState::Starting;
+        let starts_late = is_owner && task.report.state <= TaskState::Starting;
         if task.is_stopping() && !starts_late {
             return;
         }
