@@ -19,7 +19,6 @@ mod error_code;
 pub mod hidden_token;
 mod last_words;
 mod log_position;
-pub mod moving;
 #[cfg(test)]
 mod pages;
 mod port_mapping;
@@ -28,6 +27,7 @@ mod resolvers;
 pub mod runtime;
 mod sites;
 mod spec_defaults;
+pub mod storage;
 pub mod store;
 pub mod systemd;
 mod vault;

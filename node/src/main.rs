@@ -12,7 +12,7 @@ fn main() -> ExitCode {
         return code;
     }
     // So does the process that connects rsync to the agent.
-    if let Some(code) = shoal::moving::dispatch(std::env::args_os()) {
+    if let Some(code) = shoal::storage::dispatch(std::env::args_os()) {
         return code;
     }
     let arguments: Vec<_> = std::env::args_os().collect();

@@ -37,7 +37,8 @@
 //!    draws its share of all slots. It takes these over after a hold-down, a few at a time ([`reconcile`]). A task that
 //!    must not run twice stops before its successor starts.
 //!
-//! The top of `peer/running/moves.rs` says how a slot takes its data along when it moves on purpose.
+//! The top of `peer/running/moves.rs` says how a slot takes its data along when it moves on purpose. The top of
+//! `peer/running/copying/mod.rs` says how it gets a copy of its data if its node is gone.
 
 pub mod addressing;
 pub mod file;

@@ -15,6 +15,7 @@ use crate::{
     spec::{FileSpec, NetworkSpec},
     task::{FileId, NetworkId, ServiceId},
     update::UpdateKind,
+    volume::Restore,
 };
 
 /// The payload of a new entry. This can't fail, since all payloads are plain data with string keys.
@@ -249,6 +250,9 @@ pub struct VolumeHome {
     /// of its own when it starts a task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
+    /// The last restore of the data. All later homes of the slot keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
 }
 
 /// An entry of kind `volume-move`: a user wants the data of a slot on another node.
@@ -276,6 +280,12 @@ impl VolumeHome {
     pub fn after_move(mut self) -> Self {
         self.node = self.moved_to.take().unwrap_or(self.node);
         self
+    }
+
+    /// The [generation](Restore::generation) of the data. 0: it was never restored.
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        self.restore.as_ref().map_or(0, |one| one.generation)
     }
 
     /// The names of all volumes of the slot.

@@ -4,6 +4,7 @@
 
 mod apart;
 mod clients;
+mod copies;
 mod harmless;
 mod leader;
 mod network;
@@ -22,6 +23,7 @@ use std::{
 
 pub use apart::SeparatedPair;
 pub use clients::{Clients, OwnedEarlier};
+pub use copies::{CopiesView, RestoreView, SnapshotView};
 pub use harmless::harmless;
 pub use network::NetworkView;
 pub use node::{NodeFacts, NodeStatus, NodeView};
@@ -63,6 +65,10 @@ pub struct ClusterView {
     pub pending: Vec<PendingSlot>,
     /// Since when this node has seen these slots pending (wall time since 1970).
     pub pending_since: BTreeMap<(ServiceId, Slot), Duration>,
+    /// The node with the local volumes of each slot that has any.
+    pub homes: BTreeMap<(ServiceId, Slot), NodeId>,
+    /// The copies of the slots that get any, or that were restored.
+    pub copies: Vec<CopiesView>,
     /// The settings of the cluster.
     pub spec: ClusterSpec,
     /// Changes whenever `spec` does. Equal on nodes that hold the same registry.
@@ -89,6 +95,13 @@ impl ClusterView {
             && self.services.is_empty()
             && self.networks.is_empty()
             && keeps_nothing
+    }
+
+    /// The copies of a slot.
+    #[must_use]
+    pub fn copies_of(&self, service: ServiceId, slot: Slot) -> Option<&CopiesView> {
+        let mut all = self.copies.iter();
+        all.find(|one| (one.service, one.slot) == (service, slot))
     }
 
     /// A task of this node.

@@ -6,11 +6,16 @@
 //! since it was created, the data belongs to that service. Volumes without the label belong to nobody: a user or
 //! another program created them, and any task may use them.
 
+mod copies;
 mod moves;
 mod writers;
 
 use std::collections::BTreeSet;
 
+pub use copies::{
+    CopyRecord, CopyTopic, KEY_LABEL, Restore, SCHEDULE_LABEL, SavedVolume, SnapshotJob,
+    SnapshotResult, SnapshotWork, saved_volumes, short_id,
+};
 pub use moves::{CopyFailure, CopyNews, KnownMove, MOVING, MovedVolume};
 use shoal_membership::NodeId;
 pub(crate) use writers::{are_tied, ties, written_volumes};

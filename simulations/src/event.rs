@@ -1,8 +1,9 @@
 //! The events of a simulation, each of which happens on one machine.
 
 use shoal_scheduler::{
-    peer::{Input, VolumeCopy, Welcome},
+    peer::{Input, Ticket, VolumeCopy, Welcome},
     task::{TaskId, TaskState},
+    volume::SnapshotJob,
 };
 
 /// A kind of event.
@@ -22,6 +23,8 @@ pub(crate) enum EventKind {
     Prepared(TaskId, TaskState),
     /// A copy of volumes to another machine ends.
     Copied(Box<VolumeCopy>),
+    /// The work with snapshots that has this ticket ends.
+    Snapshot(Ticket, Box<SnapshotJob>),
     /// A machine that asked to join learns that it was admitted.
     Welcome(Box<Welcome>),
     /// The machine with this number refused a connection of this machine, because it does not know this machine's key

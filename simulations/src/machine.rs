@@ -43,6 +43,12 @@ pub struct Machine {
     pub contents: BTreeMap<String, Contents>,
     /// The copy of volumes that the agent makes now.
     pub(crate) copying: Option<Ticket>,
+    /// The snapshots that it keeps, by their names.
+    pub snapshots: BTreeMap<String, BTreeMap<String, Contents>>,
+    /// The last snapshot with data that a restore has replaced.
+    pub(crate) set_aside: Option<String>,
+    /// The work with snapshots that the agent does now.
+    pub(crate) snapshot_jobs: BTreeSet<Ticket>,
     /// The leases that the agent's last run has granted. The next run can use them until the next power cut.
     pub(crate) granted: Option<Granted>,
     /// The number of the agent's current run. It goes up with each start and stop, so that no event for an earlier run
@@ -102,6 +108,20 @@ pub struct Contents {
     pub writes: Vec<TaskId>,
     /// If the volume is only a copy that a move has left: when its data was first used.
     pub(crate) copy_of: Option<u64>,
+    /// If it is such a copy: where it comes from.
+    pub(crate) origin: Origin,
+}
+
+/// Where the copy in a volume comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The data has moved away from this machine.
+    #[default]
+    Left,
+    /// A move has sent it.
+    Sent,
+    /// A snapshot has the same data.
+    Saved,
 }
 
 impl Machine {
@@ -117,6 +137,9 @@ impl Machine {
             volumes: BTreeMap::new(),
             contents: BTreeMap::new(),
             copying: None,
+            snapshots: BTreeMap::new(),
+            set_aside: None,
+            snapshot_jobs: BTreeSet::new(),
             granted: None,
             life: 0,
             reboots: 0,
@@ -303,5 +326,6 @@ pub(crate) fn facts_of(index: usize) -> NodeFacts {
         used_ranges: Vec::new(),
         placement_version: PLACEMENT_VERSION,
         has_leases: true,
+        has_copies: true,
     }
 }

@@ -11,6 +11,7 @@ mod orders;
 mod plans;
 mod power;
 mod prepared;
+mod snapshots;
 mod tasks;
 mod thief;
 mod trace;
@@ -304,6 +305,7 @@ impl World {
             EventKind::Keep => self.keep_votes(event.machine),
             EventKind::Runtime(task, state) => self.task_changes(event.machine, task, state),
             EventKind::Prepared(task, state) => self.task_is_prepared(event.machine, task, state),
+            EventKind::Snapshot(ticket, job) => self.finish_snapshot(event.machine, ticket, &job),
             EventKind::Copied(copy) => self.finish_copy(event.machine, &copy),
             EventKind::Welcome(welcome) => self.admitted(event.machine, *welcome),
             EventKind::TurnedAway(by) => {

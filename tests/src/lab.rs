@@ -267,7 +267,7 @@ impl Lab {
         let mut found = Vec::new();
         for machine in machines {
             let names = self.containers(*machine)?.into_iter();
-            let wanted = names.filter(|name| name.split('.').next() == Some(service));
+            let wanted = names.filter(|name| name.rsplitn(3, '.').nth(2) == Some(service));
             found.extend(wanted.map(|name| (*machine, name)));
         }
         Ok(found)
@@ -287,7 +287,7 @@ impl Lab {
     ) -> Vec<(usize, String)> {
         within(limit, &format!("{slots} containers of {service}"), || {
             let found = self.containers_of(service, machines)?;
-            let slot_of = |name: &String| name.split('.').nth(1).map(str::to_owned);
+            let slot_of = |name: &String| name.rsplit('.').nth(1).map(str::to_owned);
             let mut by_slot: Vec<_> = found.iter().filter_map(|(_, name)| slot_of(name)).collect();
             by_slot.sort();
             by_slot.dedup();

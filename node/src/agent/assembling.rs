@@ -73,7 +73,7 @@ impl Start {
             tasks: TaskThread::start(self.runtimes, files.clone())?,
             files,
             balancer: frontend.balancer,
-            mover: frontend.mover,
+            storage: frontend.storage,
             systemd: self.systemd,
             hostname,
             view: frontend.shown.view,

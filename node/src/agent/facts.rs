@@ -31,6 +31,7 @@ pub(super) fn of_this_machine(
         used_ranges: Vec::new(),
         placement_version: PLACEMENT_VERSION,
         has_leases: true,
+        has_copies: true,
     }
 }
 

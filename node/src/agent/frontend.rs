@@ -25,11 +25,11 @@ use crate::{
     },
     balancing,
     cli::ProfileChoice,
-    descriptors,
-    moving::Mover,
-    resolvers,
+    descriptors, resolvers,
     sites::{self, SiteTroubles},
+    storage::{Storage, StorageSettings},
     store::advertised,
+    vault::Vault,
 };
 
 /// The maximum number of orders that wait for the peer's owner. The same maximum applies to questions.
@@ -45,7 +45,7 @@ pub(super) struct Frontend {
     pub(super) addresses: OwnAddresses,
     pub(super) facts: NodeFacts,
     pub(super) balancer: Balancer,
-    pub(super) mover: Mover,
+    pub(super) storage: Storage,
     pub(super) site_troubles: watch::Receiver<SiteTroubles>,
     pub(super) shown: Shown,
     pub(super) requests: Requests,
@@ -104,18 +104,14 @@ impl Start {
             self.args.data_dir.clone(),
             endpoint.local_addr(),
         );
-        let mover = Mover::new(
-            self.engine.client(),
-            endpoint.clone(),
-            view.clone(),
-            stop.child_token(),
-        );
+        let orders = mpsc::channel(QUEUE);
+        let storage = self.start_storage(&endpoint, view.clone(), orders.0.clone(), &stop);
         let (handle, requests) = self.connect_api(
             machine,
             &shown,
             logs.clone(),
             &balancer,
-            &mover,
+            (&storage, orders),
             virtual_addresses,
         );
         handle.history.clone().start(view, stop.child_token());
@@ -124,7 +120,7 @@ impl Start {
         let api = tokio::spawn(server.run(handle.clone(), stop.clone(), balancer.resting()));
         let receivers = StreamReceivers {
             balancer: balancer.clone(),
-            mover: mover.clone(),
+            storage: storage.clone(),
             credentials: self.credentials.clone(),
             logs,
         };
@@ -137,7 +133,7 @@ impl Start {
             addresses,
             facts,
             balancer,
-            mover,
+            storage,
             site_troubles,
             shown,
             requests,
@@ -147,6 +143,33 @@ impl Start {
         })
     }
 
+    fn start_storage(
+        &self,
+        endpoint: &Endpoint,
+        view: watch::Receiver<Arc<ClusterView>>,
+        orders: mpsc::Sender<OrderRequest>,
+        stop: &CancellationToken,
+    ) -> Storage {
+        let order = move |order| {
+            let (reply, concern) = (tokio::sync::oneshot::channel().0, None);
+            // If the queue is full, the storage gives the order again later.
+            let _ = orders.try_send(OrderRequest {
+                order,
+                concern,
+                reply,
+            });
+        };
+        let settings = StorageSettings {
+            engine: self.engine.client(),
+            endpoint: endpoint.clone(),
+            view,
+            data_dir: self.args.data_dir.clone(),
+            vault: Vault::new(self.identity.secret.clone()),
+            order: Box::new(order),
+        };
+        Storage::start(settings, stop.child_token())
+    }
+
     /// Connects the API to the agent: makes the handle for the API, and the agent's end of its channels.
     fn connect_api(
         &self,
@@ -154,10 +177,12 @@ impl Start {
         shown: &Shown,
         logs: Logs,
         balancer: &Balancer,
-        mover: &Mover,
+        (storage, (orders, order_queue)): (
+            &Storage,
+            (mpsc::Sender<OrderRequest>, mpsc::Receiver<OrderRequest>),
+        ),
         virtual_addresses: VirtualAddresses,
     ) -> (Handle, Requests) {
-        let (orders, order_queue) = mpsc::channel(QUEUE);
         let (questions, question_queue) = mpsc::channel(QUEUE);
         let (leaving, leaving_queue) = mpsc::channel(1);
         let (entering, entering_queue) = mpsc::channel(1);
@@ -170,7 +195,7 @@ impl Start {
             virtual_addresses,
             traffic: balancer.traffic(),
             site_tasks: Arc::new(balancer.clone()),
-            volumes: Arc::new(mover.clone()),
+            volumes: Arc::new(storage.clone()),
             opened: balancer.opened(),
             history: History::new(),
             engine: self.engine.client(),
@@ -292,6 +317,8 @@ impl Start {
             tasks: Default::default(),
             pending: Vec::new(),
             pending_since: Default::default(),
+            homes: Default::default(),
+            copies: Vec::new(),
             tokens: Vec::new(),
             held_back: Vec::new(),
             partitions: Vec::new(),

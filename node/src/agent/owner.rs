@@ -41,8 +41,8 @@ use crate::{
     addresses::{OwnAddresses, SeenBy},
     api::{NodeState, Reach},
     balancing::{Guests, PortTroubles},
-    moving::Mover,
     runtime::EventReceiver,
+    storage::Storage,
     systemd::Systemd,
 };
 
@@ -65,7 +65,7 @@ pub(super) struct Owner {
     pub(super) tasks: TaskThread,
     pub(super) files: Arc<TaskFiles>,
     pub(super) balancer: Balancer,
-    pub(super) mover: Mover,
+    pub(super) storage: Storage,
     pub(super) systemd: Systemd,
     pub(super) hostname: String,
     pub(super) view: watch::Sender<Arc<ClusterView>>,

@@ -1,4 +1,4 @@
-//! Passes the streams that other nodes open to the balancer, the mover, the credentials or the logs. They bypass the
+//! Passes the streams that other nodes open to the balancer, the storage, the credentials or the logs. They bypass the
 //! peer's owner, which must stay free for the members' own messages.
 
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use shoal_net::{Endpoint, IncomingStream, Streams, balancer::Balancer};
 use tokio_util::sync::CancellationToken;
 
 use super::{credentials::SharedCredentials, logs::Logs};
-use crate::moving::Mover;
+use crate::storage::Storage;
 
 /// The receivers of streams.
 pub(super) struct StreamReceivers {
     pub(super) balancer: Balancer,
-    pub(super) mover: Mover,
+    pub(super) storage: Storage,
     pub(super) credentials: Arc<SharedCredentials>,
     pub(super) logs: Logs,
 }
@@ -37,7 +37,7 @@ impl StreamReceivers {
             let Some((send, recv)) = self.balancer.serve(from, &header, send, recv) else {
                 continue;
             };
-            let Some((send, recv)) = self.mover.serve(from, &header, send, recv) else {
+            let Some((send, recv)) = self.storage.serve(from, &header, send, recv) else {
                 continue;
             };
             if let Some(send) = self.credentials.serve(from, &header, send) {

@@ -9,7 +9,7 @@ use shoal_scheduler::{
     payload::VolumeHome,
     reconcile::SlotKey,
     registry::{Registry, kind},
-    view::{ClusterView, NodeStatus},
+    view::{ClusterView, CopiesView, NodeStatus, SnapshotView},
     volume::{KnownMove, KnownVolume},
 };
 
@@ -30,6 +30,9 @@ pub(super) fn answer(
         let (id, slot) = (volume.node.to_string(), volume.slot.to_string());
         let place = (id.clone(), volume.name.clone(), slot.clone());
         let node = view.nodes.get(&volume.node);
+        let copies = view
+            .copies_of(volume.service_id, volume.slot)
+            .filter(|_| !volume.is_left);
         json!({
             "Name": volume.name,
             "NodeID": id,
@@ -39,10 +42,41 @@ pub(super) fn answer(
             "IsLeft": volume.is_left,
             "IsDown": node.is_some_and(|node| node.status == NodeStatus::Down),
             "Move": move_of((volume.service_id, volume.slot), moves).filter(|_| !volume.is_left),
+            "Copies": copies.map(|copies| copies_of(view, copies)),
+            "UsedBy": users_of(view, volume),
             "FirstUsedAt": first_uses.get(&place).map(|at| rfc3339(*at)),
         })
     };
     volumes.iter().map(object).collect()
+}
+
+fn copies_of(view: &ClusterView, copies: &CopiesView) -> Value {
+    let snapshot = |one: &SnapshotView| {
+        let node = view.nodes.get(&one.node).map(|node| &node.hostname);
+        json!({"ID": one.id, "Node": node, "TakenAt": rfc3339(one.taken_at)})
+    };
+    json!({
+        "Kept": copies.kept.iter().map(snapshot).collect::<Vec<_>>(),
+        "SetAside": copies.set_aside.iter().map(snapshot).collect::<Vec<_>>(),
+        "Troubles": copies.troubles,
+        "Restore": copies.restore.map(|restore| restore.words()),
+    })
+}
+
+/// The names of the services that mount a shared volume. `None`: the volume is not shared.
+fn users_of<'a>(view: &'a ClusterView, volume: &KnownVolume) -> Option<Vec<&'a str>> {
+    let name = view
+        .services
+        .get(&volume.service_id)?
+        .spec
+        .served_volume()?;
+    let users = view.services.values().map(|one| &one.spec).filter(|spec| {
+        let mut mounts = spec.container().mounts.iter();
+        mounts.any(|mount| mount.is_shared() && mount.source == name)
+    });
+    let mut users: Vec<&str> = users.map(|spec| spec.name.as_str()).collect();
+    users.sort_unstable();
+    Some(users)
 }
 
 /// The data of a slot as JSON. `data`: the node that has it, and the volumes that would move with it.

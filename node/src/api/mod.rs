@@ -11,6 +11,7 @@
 mod addresses;
 mod attachments;
 mod body;
+mod cluster_volumes;
 mod compose_data;
 mod container_networks;
 mod creation_order;
@@ -59,6 +60,7 @@ mod services;
 mod shoal;
 mod silent_clients;
 mod site_tasks;
+mod snapshots;
 mod socket;
 mod spec_json;
 mod standing_token;

@@ -7,12 +7,12 @@ use axum::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    container_networks, distribution, engine_proxy, events,
+    cluster_volumes, container_networks, distribution, engine_proxy, events,
     files::{configs, secrets},
     handle::Handle,
     headers, held_back, info, init_join, local_names, logs, networks, nodes, partitions, ping,
-    planned, readiness, service_orders, services, shoal, streams, swarm, system_version, tasks,
-    versioned_path, volume_list, volume_moves, volumes, voters,
+    planned, readiness, service_orders, services, shoal, snapshots, streams, swarm, system_version,
+    tasks, versioned_path, volume_list, volume_moves, volumes, voters,
 };
 
 /// The whole API. Cancelling `stop` ends answers that could go on forever, such as followed logs.
@@ -86,7 +86,12 @@ fn docker_routes() -> Router<Handle> {
         .route("/containers/create", post(container_networks::create))
         .route("/containers/json", get(local_names::list))
         .route("/containers/{id}/json", get(local_names::inspect))
-        .route("/volumes/{id}", delete(volumes::remove))
+        .route("/volumes", get(cluster_volumes::list))
+        .route("/volumes/create", post(cluster_volumes::create))
+        .route(
+            "/volumes/{id}",
+            get(cluster_volumes::inspect).delete(volumes::remove),
+        )
         .route("/distribution/{*rest}", get(distribution::inspect))
         .route("/networks", get(networks::list))
         .route("/networks/create", post(networks::create))
@@ -111,6 +116,9 @@ fn shoal_routes() -> Router<Handle> {
         .route("/partitions", get(partitions::list))
         .route("/plan", post(planned::plan))
         .route("/sites/{service}", get(shoal::sites))
+        .route("/snapshots/jobs", post(snapshots::run))
+        .route("/snapshots/restored", post(snapshots::restored))
+        .route("/snapshots/forget", post(snapshots::forget))
         .route("/traffic", get(shoal::traffic))
         .route("/why/{service}", get(shoal::why))
         .route("/why/{service}/{slot}", get(shoal::why_slot))

@@ -32,6 +32,16 @@ pub(super) async fn list(
         .services
         .values()
         .filter(|service| matches(service, &filters))
+        // Users see such a service as a volume. It is listed only if they ask for its whole name or its id, or with `all`.
+        .filter(|service| {
+            let is_named = filters
+                .values("name")
+                .is_some_and(|names| names.contains(&service.spec.name));
+            service.spec.served_volume().is_none()
+                || parameters.flag("all")
+                || is_named
+                || filters.values("id").is_some()
+        })
         .map(|service| {
             let count = |running: &std::collections::BTreeMap<_, u64>| {
                 status(service, running.get(&service.id).copied().unwrap_or(0))

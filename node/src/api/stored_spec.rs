@@ -11,11 +11,11 @@ use serde_json::{
     value::{RawValue, to_raw_value},
 };
 use shoal_scheduler::{
-    spec::{ServiceSpec, TaskSpec},
+    spec::{Mount, ServiceSpec, TaskSpec},
     view::ClusterView,
 };
 
-use super::attachments::network_of;
+use super::{attachments::network_of, cluster_volumes::server_of};
 
 type Fields = BTreeMap<String, Box<RawValue>>;
 
@@ -31,7 +31,8 @@ pub(super) fn to_store(
     let current = current.map(|current| &current.task_template);
     let networks = networks(view, current, &spec, &task);
     let has_runtime = keep_runtime(current, &mut task);
-    if networks.is_none() && !has_runtime {
+    let has_shared = mark_shared_volumes(view, &spec, &mut task).is_some();
+    if networks.is_none() && !has_runtime && !has_shared {
         return None;
     }
     if let Some(networks) = networks {
@@ -80,6 +81,34 @@ fn networks(
         }
     }
     is_changed.then_some(networks)
+}
+
+/// Adds the label for shared volumes to each mount of a volume that is shared. The mounts of external volumes have no
+/// labels, and the docker client drops `x-shoal`. `None`: the task template has not changed.
+fn mark_shared_volumes(view: &ClusterView, spec: &Fields, task: &mut Fields) -> Option<()> {
+    let name: String = serde_json::from_str(spec.get("Name")?.get()).ok()?;
+    let mut container: Value = serde_json::from_str(task.get("ContainerSpec")?.get()).ok()?;
+    let mut is_changed = false;
+    for mount in container.get_mut("Mounts")?.as_array_mut()? {
+        let read: Mount = serde_json::from_value(mount.clone()).ok()?;
+        let server = server_of(view, &read.source).filter(|server| server.spec.name != name);
+        if server.is_some()
+            && mount.is_object()
+            && read.is_local_volume()
+            && !read.volume_labels().contains_key(Mount::SHARED_LABEL)
+        {
+            let mut options = mount["VolumeOptions"]
+                .as_object()
+                .cloned()
+                .unwrap_or_default();
+            let mut labels = read.volume_labels();
+            labels.insert(Mount::SHARED_LABEL.to_owned(), "true".to_owned());
+            options.insert("Labels".to_owned(), serde_json::json!(labels));
+            (mount["VolumeOptions"], is_changed) = (options.into(), true);
+        }
+    }
+    let container = to_raw_value(&container).ok().filter(|_| is_changed)?;
+    task.insert("ContainerSpec".to_owned(), container).map(drop)
 }
 
 /// Keeps the stored form of the runtime: `container`, or no value, which means the same. Returns whether the task

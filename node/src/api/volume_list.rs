@@ -19,15 +19,20 @@ use super::{
     orders::ask,
     volumes::{may_be_named, name_on_engine},
 };
-use crate::moving::FoundVolume;
+use crate::storage::FoundVolume;
 
 /// The maximum number of machines that are asked at a time.
 const ASKED_AT_ONCE: usize = 64;
 
 pub(super) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
-    let known = ask(&handle, |reply| Question::Volumes { reply }).await?;
+    body::json(&all(&handle).await?)
+}
+
+/// Each volume on each machine.
+pub(super) async fn all(handle: &Handle) -> Result<Vec<Value>, ApiError> {
+    let known = ask(handle, |reply| Question::Volumes { reply }).await?;
     let Value::Array(mut volumes) = known else {
-        return body::json(&known);
+        return Ok(Vec::new());
     };
     let view = handle.view.borrow().clone();
     let up = view
@@ -51,7 +56,7 @@ pub(super) async fn list(State(handle): State<Handle>) -> Result<Response, ApiEr
             add(&view, node, &found, &mut volumes);
         }
     }
-    body::json(&volumes)
+    Ok(volumes)
 }
 
 /// Adds the size of a volume to the known ones. If it is not among them and no service uses it, adds it as left behind.

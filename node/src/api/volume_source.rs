@@ -1,10 +1,11 @@
 //! The interface through which the API learns about the volumes on the engines of all machines.
 
+use serde_json::Value;
 use shoal_membership::NodeId;
 
 use crate::{
-    moving::{Estimate, FoundVolume, Mover},
     runtime::BoxFuture,
+    storage::{Estimate, FoundVolume, Job, Storage},
 };
 
 /// Asks machines about their volumes.
@@ -19,9 +20,20 @@ pub(crate) trait VolumeSource: Send + Sync + 'static {
         to: NodeId,
         names: Vec<String>,
     ) -> BoxFuture<'_, Result<Estimate, String>>;
+
+    /// Lets a node do a job, and returns its answer. The error is for users.
+    fn run(&self, node: NodeId, job: Job) -> BoxFuture<'_, Result<Value, String>>;
 }
 
-impl VolumeSource for Mover {
+impl VolumeSource for Storage {
+    fn run(&self, node: NodeId, job: Job) -> BoxFuture<'_, Result<Value, String>> {
+        Box::pin(async move {
+            self.run_on(node, job)
+                .await
+                .map_err(|failure| failure.reason)
+        })
+    }
+
     fn list_on(&self, node: NodeId, names: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
         Box::pin(self.volumes_on(node, names))
     }

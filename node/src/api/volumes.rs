@@ -9,6 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::{Order, OrderError},
     spec::ServiceSpec,
@@ -18,15 +19,15 @@ use shoal_scheduler::{
 };
 
 use super::{
-    body, engine_proxy,
+    body, cluster_volumes, engine_proxy,
     error::ApiError,
     handle::{Handle, NodeState, Question},
     lookup::{self, Purpose},
     orders::{Concern, ask, carry_out, receipt_headers},
     query::{Id, Parameters},
     shoal::read_slot,
+    volume_list,
 };
-use crate::runtime::docker::EngineRefusal;
 
 /// The name that a known volume has on its engine.
 pub(super) fn name_on_engine(known: &Value) -> String {
@@ -105,27 +106,47 @@ fn has_task_here(view: &ClusterView, service: &str, slot: &str) -> bool {
     })
 }
 
-/// The refusal to remove a volume that this node (`me`) does not have, if other nodes have it.
-fn only_elsewhere(known: &Value, me: &str, volume: &str) -> Option<ApiError> {
-    let all = known.as_array().into_iter().flatten();
-    let there = all.filter(|one| one["NodeID"] != me && may_be_named(one, volume));
-    let nodes: BTreeSet<&str> = there.filter_map(|one| one["Node"].as_str()).collect();
-    let nodes = Vec::from_iter(nodes).join(" and ");
-    (!nodes.is_empty()).then(|| {
-        ApiError::Engine(EngineRefusal {
-            status: StatusCode::NOT_FOUND.as_u16(),
-            message: format!(
-                "volume {volume} is not on this machine, but on {nodes}: type the command there"
-            ),
-        })
-    })
+/// Removes a volume on the other node that has it. `wanted`: the node that the user has named. `None`: no other node has
+/// the volume. If several have, the user must name one: one of them may have the only good copy.
+async fn remove_elsewhere(
+    handle: &Handle,
+    volume: &str,
+    wanted: Option<NodeId>,
+) -> Result<Option<Response>, ApiError> {
+    let view = handle.view.borrow().clone();
+    let mut there = volume_list::all(handle).await?;
+    let node_of = |one: &Value| one["NodeID"].as_str()?.parse::<NodeId>().ok();
+    there.retain(|one| {
+        may_be_named(one, volume)
+            && node_of(one)
+                .is_some_and(|node| wanted.map_or(node != view.this_node, |wanted| wanted == node))
+    });
+    let Some(node) = there.first().and_then(node_of) else {
+        return Ok(None);
+    };
+    if there.iter().any(|one| node_of(one) != Some(node)) {
+        let names: BTreeSet<&str> = there
+            .iter()
+            .filter_map(|one| one["Node"].as_str())
+            .collect();
+        let names = Vec::from_iter(names).join(" and ");
+        return Err(OrderError::Volume(format!("volume {volume} is not on this machine, but on {names}. Choose one: shoal volume rm --node NODE {volume}")).into());
+    }
+    if let Some(needed) = there.iter().find(|one| one["IsLeft"] == false) {
+        return Err(needed_by_slot(&view, volume, needed).into());
+    }
+    let is_recorded = there.iter().any(|one| one["Slot"].is_string());
+    cluster_volumes::remove_on(handle, node, volume, is_recorded, 1).await?;
+    Ok(Some(StatusCode::NO_CONTENT.into_response()))
 }
 
 /// `DELETE /volumes/{name}`: the engine removes the volume, unless a slot needs it. If it was left behind, the cluster
-/// forgets it, too. This also works if the engine no longer has it.
+/// forgets it, too. This also works if the engine no longer has it. If only another machine has the volume, or with `?node=`,
+/// that machine removes it.
 pub(super) async fn remove(
     State(handle): State<Handle>,
     Id(volume): Id,
+    parameters: Parameters,
     concern: Concern,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -139,6 +160,38 @@ pub(super) async fn remove(
             ask(&handle, |reply| Question::Volumes { reply }).await?
         }
     };
+    let wanted = parameters
+        .non_empty("node")
+        .map(|name| lookup::node(&handle.view.borrow(), name, Purpose::Write).map(|one| one.id));
+    match wanted.transpose()? {
+        Some(other) if other != node => {
+            let missing = || ApiError::NotFound {
+                kind: "volume",
+                id: volume.clone(),
+            };
+            return remove_elsewhere(&handle, &volume, Some(other))
+                .await?
+                .ok_or_else(missing);
+        }
+        Some(_) => {}
+        None => {
+            if let Some(answer) = cluster_volumes::remove_shared(&handle, &volume).await? {
+                return Ok(answer);
+            }
+        }
+    }
+    remove_here(&handle, volume, &known, concern, request).await
+}
+
+/// `known`: the volumes that the cluster knows.
+async fn remove_here(
+    handle: &Handle,
+    volume: String,
+    known: &Value,
+    concern: Concern,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let node = handle.view.borrow().this_node;
     let id = node.to_string();
     let here = known.as_array().into_iter().flatten();
     let here: Vec<&Value> = here.filter(|one| one["NodeID"] == id).collect();
@@ -155,14 +208,18 @@ pub(super) async fn remove(
     if may_free {
         handle.engine.free_volume(&volume).await;
     }
-    let answer = engine_proxy::forward(&handle, request).await;
+    let answer = engine_proxy::forward(handle, request).await;
     let is_missing = match &answer {
         Ok(answer) => answer.status() == StatusCode::NOT_FOUND,
         Err(error) => matches!(error, ApiError::NotFound { .. }),
     };
     if !is_left {
-        let elsewhere = is_missing.then(|| only_elsewhere(&known, &id, &volume));
-        return elsewhere.flatten().map_or(answer, Err);
+        return match is_missing && known.is_array() {
+            true => remove_elsewhere(handle, &volume, None)
+                .await?
+                .map_or(answer, Ok),
+            false => answer,
+        };
     }
     let is_removed = matches!(&answer, Ok(answer) if answer.status().is_success());
     if !is_missing && !is_removed {
@@ -172,7 +229,7 @@ pub(super) async fn remove(
         node,
         volume: volume.clone(),
     };
-    match carry_out(&handle, order, concern).await {
+    match carry_out(handle, order, concern).await {
         Ok(_) => Ok(StatusCode::NO_CONTENT.into_response()),
         Err(error) => {
             tracing::warn!(%volume, %error, "a volume was removed, but the cluster still lists it as left behind");

@@ -101,6 +101,8 @@ pub(crate) fn view(network: &str, services: &[ServiceView]) -> ClusterView {
         tasks: BTreeMap::new(),
         pending: Vec::new(),
         pending_since: BTreeMap::new(),
+        homes: Default::default(),
+        copies: Vec::new(),
         tokens: Vec::new(),
         held_back: Vec::new(),
         partitions: Vec::new(),

@@ -6,6 +6,7 @@
 //! that can't run until the user does something, 130 after ^C.
 
 mod agent;
+mod backup;
 mod client;
 mod closed_ports;
 mod completion;
@@ -30,8 +31,10 @@ mod plan;
 mod query;
 mod registry;
 mod remove;
+mod restoring;
 mod service;
 mod session;
+mod snapshot;
 mod socket_address;
 mod stack;
 mod streamed;
@@ -127,9 +130,15 @@ enum TopCommand {
     /// Manage configs: files for tasks
     #[command(subcommand)]
     Config(file::FileCommand),
-    /// Manage local volumes, which bind tasks to nodes
+    /// Manage volumes
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
+    /// Manage the snapshots that machines keep as copies of volumes
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotCommand),
+    /// Back up and restore the whole cluster
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
     /// Manage the voters: the nodes that decide which node may run a singleton
     #[command(subcommand)]
     Voters(voters::VotersCommand),
@@ -332,6 +341,8 @@ async fn dispatch(
         TopCommand::Secret(command) => file::run(session, file::Kind::Secret, command).await,
         TopCommand::Config(command) => file::run(session, file::Kind::Config, command).await,
         TopCommand::Volume(command) => volume::run(session, command).await,
+        TopCommand::Snapshot(command) => snapshot::run(session, command).await,
+        TopCommand::Backup(command) => backup::run(session, command).await,
         TopCommand::Voters(command) => voters::run(session, command).await,
         TopCommand::Events(args) => events::run(session, args).await,
         TopCommand::Why(args) => why::run(session, args).await,

@@ -59,7 +59,7 @@ pub(crate) struct Names {
 impl Names {
     /// Fetches all names, with two requests.
     pub(crate) async fn fetch(session: &Session) -> Result<Self, CliError> {
-        let services: Vec<Value> = session.client.get("/services").await?;
+        let services: Vec<Value> = session.client.get("/services?all=true").await?;
         let nodes: Vec<Value> = session.client.get("/nodes").await?;
         let index = |list: &[Value], name: &str| {
             let pairs = list.iter();

@@ -20,6 +20,7 @@ mod own_binary;
 mod private_folder;
 mod proc_table;
 pub mod process;
+pub(crate) mod shared;
 pub mod template;
 mod wish;
 

@@ -2,11 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use shoal_membership::{NodeId, PublicKey};
 use shoal_scheduler::{
-    order::{NewFile, Order, WriteConcern},
+    order::{Order, WriteConcern},
     sites::SiteSecret,
-    spec::{FileKind, FileSpec},
     task::FileId,
     view::{ClusterView, FileView},
 };
@@ -18,7 +16,6 @@ use zeroize::Zeroizing;
 
 use crate::{
     api::OrderRequest,
-    entropy,
     vault::{self, Vault},
 };
 
@@ -42,27 +39,11 @@ impl Secrets {
         secret: &SiteSecret,
         value: Zeroizing<Vec<u8>>,
     ) -> Result<(), String> {
-        let id = entropy::bytes().map_err(|error| error.to_string())?;
-        let id = FileId(u128::from_le_bytes(id));
-        let readers = managers(view);
-        let sealed = tokio::task::spawn_blocking(move || vault::encrypt(id, &value, &readers));
-        let sealed = sealed.await.map_err(|error| error.to_string())?;
-        let sealed = sealed.map_err(|error| error.to_string())?;
-        let new = NewFile {
-            kind: FileKind::Secret,
-            id,
-            spec: FileSpec {
-                name: name(secret, id),
-                labels: secret.labels(),
-                ..FileSpec::default()
-            },
-            contents: sealed.contents.into(),
-            digest: sealed.digest,
-            sealed: sealed.keys,
-        };
+        let order =
+            vault::order_for_managers(view, |id| name(secret, id), secret.labels(), value).await?;
         // ACME servers may ask any node about the account, so all nodes should know it before the first order.
         let concern = matches!(secret, SiteSecret::Account { .. }).then_some(WriteConcern::All);
-        self.order(Order::CreateFile(Box::new(new)), concern).await
+        self.order(order, concern).await
     }
 
     pub(super) async fn remove(&self, file: FileId) -> Result<(), String> {
@@ -90,20 +71,8 @@ impl Secrets {
 
     /// The value of a secret.
     pub(super) fn open(&self, secret: &FileView) -> Result<Zeroizing<Vec<u8>>, String> {
-        let name = &secret.spec.name;
-        let parts = secret.contents.as_ref().zip(secret.own_key.as_ref());
-        let (contents, sealed) =
-            parts.ok_or_else(|| format!("this node has not got secret {name} yet"))?;
-        let value = self
-            .vault
-            .open_secret(secret.id, name, sealed, &contents.bytes());
-        value.map_err(|error| error.to_string())
+        self.vault.open_view(secret)
     }
-}
-
-fn managers(view: &ClusterView) -> Vec<(NodeId, PublicKey)> {
-    let managers = view.nodes.values().filter(|node| !node.is_demoted);
-    managers.map(|node| (node.id, node.key)).collect()
 }
 
 /// A name that tells people what the secret is for.
@@ -121,7 +90,8 @@ fn name(secret: &SiteSecret, id: FileId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balancing::samples;
+    use crate::{balancing::samples, vault::managers};
+    use shoal_scheduler::spec::FileSpec;
 
     #[test]
     fn a_new_certificate_is_first_for_managers_alone() {

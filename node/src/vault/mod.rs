@@ -16,11 +16,15 @@ mod cipher;
 mod digest;
 mod seal;
 
+use std::collections::BTreeMap;
+
 use shoal_membership::{NodeId, PublicKey, SecretKey};
 use shoal_scheduler::{
     file::{SealedKeys, TaskFile},
-    spec::FileKind,
+    order::{NewFile, Order},
+    spec::{FileKind, FileSpec},
     task::FileId,
+    view::{ClusterView, FileView},
 };
 use zeroize::Zeroizing;
 
@@ -62,6 +66,38 @@ pub(crate) fn encrypt(
     })
 }
 
+/// The order that creates a secret which only managers can open. `name` makes the secret's name from its id.
+pub(crate) async fn order_for_managers(
+    view: &ClusterView,
+    name: impl FnOnce(FileId) -> String,
+    labels: BTreeMap<String, String>,
+    value: Zeroizing<Vec<u8>>,
+) -> Result<Order, String> {
+    let id = entropy::bytes().map_err(|error| error.to_string())?;
+    let (id, readers) = (FileId(u128::from_le_bytes(id)), managers(view));
+    let sealed = tokio::task::spawn_blocking(move || encrypt(id, &value, &readers));
+    let sealed = sealed.await.map_err(|error| error.to_string())?;
+    let sealed = sealed.map_err(|error| error.to_string())?;
+    Ok(Order::CreateFile(Box::new(NewFile {
+        kind: FileKind::Secret,
+        id,
+        spec: FileSpec {
+            name: name(id),
+            labels,
+            ..FileSpec::default()
+        },
+        contents: sealed.contents.into(),
+        digest: sealed.digest,
+        sealed: sealed.keys,
+    })))
+}
+
+/// The ids and keys of all managers.
+pub(crate) fn managers(view: &ClusterView) -> Vec<(NodeId, PublicKey)> {
+    let managers = view.nodes.values().filter(|node| !node.is_demoted);
+    managers.map(|node| (node.id, node.key)).collect()
+}
+
 fn seal_to(
     id: FileId,
     key: &DataKey,
@@ -95,6 +131,16 @@ impl Vault {
         }
         let sealed = file.sealed_key.as_deref().unwrap_or_default();
         self.open_secret(file.id, &file.name, sealed, &held)
+    }
+
+    /// The decrypted value of a secret in the view. The error is for users.
+    pub(crate) fn open_view(&self, secret: &FileView) -> Result<Zeroizing<Vec<u8>>, String> {
+        let name = &secret.spec.name;
+        let parts = secret.contents.as_ref().zip(secret.own_key.as_ref());
+        let (contents, sealed) =
+            parts.ok_or_else(|| format!("this node has not got secret {name} yet"))?;
+        let value = self.open_secret(secret.id, name, sealed, &contents.bytes());
+        value.map_err(|error| error.to_string())
     }
 
     /// The decrypted value of a secret. `sealed`: its key, as it was sealed to this node.

@@ -17,7 +17,7 @@ use crate::{
     registry::{Key, Signed, SignedBytes},
     spec::ServiceSpec,
     task::{FileId, ServiceId, TaskId, TaskReport},
-    volume::MovedVolume,
+    volume::{MovedVolume, SnapshotJob},
 };
 
 /// A request, a result or news for the driver.
@@ -106,6 +106,15 @@ pub enum Effect {
     /// Another node is about to become the home of these volumes. The driver must mark them as outdated copies. Only such
     /// copies may be replaced when the data moves back.
     Outdated(Vec<MovedVolume>),
+    /// Works with the snapshots of volumes. The driver replies with `Input::Snapshot`.
+    Snapshot {
+        /// The ticket for the reply.
+        ticket: Ticket,
+        /// The work.
+        job: Box<SnapshotJob>,
+    },
+    /// Ends the work with snapshots that has this ticket. Paused tasks must go on.
+    CancelSnapshot(Ticket),
     /// The nodes from which the driver must accept connections from now on, and those that it must refuse.
     Trust {
         /// The ids and keys of all members.

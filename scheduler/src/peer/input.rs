@@ -12,7 +12,7 @@ use crate::{
     placement::Plan,
     task::{FileId, TaskAddress, TaskId, TaskPort, TaskState},
     view::NodeFacts,
-    volume::CopyNews,
+    volume::{CopyNews, SnapshotResult},
 };
 
 /// Identifies a request, so that its answer can be matched to it. The side that asks chooses the number. Peers
@@ -170,6 +170,13 @@ pub enum Input {
         ticket: Ticket,
         /// The news.
         news: CopyNews,
+    },
+    /// The result of an `Effect::Snapshot`.
+    Snapshot {
+        /// The ticket from `Effect::Snapshot`.
+        ticket: Ticket,
+        /// The result.
+        result: SnapshotResult,
     },
     /// The machine's addresses have changed. These replace all earlier ones.
     Addresses(Vec<std::net::SocketAddr>),

@@ -224,6 +224,11 @@ impl Peer {
             Input::Copy { ticket, news } => {
                 self.running.moves.hear(&mut known.revisions, ticket, news)
             }
+            Input::Snapshot { ticket, result } => {
+                self.running
+                    .copying
+                    .hear(&mut known.revisions, ticket, result)
+            }
             Input::Addresses(addresses) => {
                 introducing::own_addresses_changed(&mut known.nodes, &known.clock, addresses)
             }

@@ -1,6 +1,4 @@
 //! Methods with which drivers read the state of a peer.
-//!
-//! This file is over 400 lines because only a few files may have methods of `Peer`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +10,7 @@ use shoal_membership::{Membership, NodeId, PublicKey};
 
 use super::{
     Peer, Queue,
-    knowledge::desired::{catalog::cluster_key, files::File},
+    knowledge::desired::files::File,
     leases,
     members::{swim, tokens},
     orders::{
@@ -20,7 +18,7 @@ use super::{
         volume::{group::Group, listing, moving},
     },
     outbox::write_requests,
-    planning::{clients, placing, sealing},
+    planning::{placing, sealing},
     replication::{answering, calls, sync},
     viewing,
 };
@@ -28,11 +26,11 @@ use crate::{
     job::Job,
     observed::Observed,
     placement::{self, Plan},
-    registry::{Entry, Registry, SignedBytes},
+    registry::{Registry, SignedBytes},
     spec::{Availability, FileKind},
     task::{FileId, ServiceId, Slot},
     update::Stage,
-    view::{ClusterView, NodeView, VotersView},
+    view::{ClusterView, VotersView},
     volume::{KnownMove, KnownVolume},
 };
 
@@ -354,72 +352,6 @@ impl Peer {
     /// The whole cluster, as this node sees it.
     pub fn view(&mut self) -> Arc<ClusterView> {
         self.view_based_on = Some(self.known.revision_for_view());
-        let pending = viewing::pending_slots(&self.known);
-        let pending_since = self.known.placing.note_pending(&self.known.clock, &pending);
-        let mut tasks = viewing::task_views(&self.known);
-        clients::choose_clients(&mut self.known, tasks.values_mut());
-        let roster = self.known.desired.catalog.roster();
-        let services = self.known.desired.catalog.services();
-        let mut apart = self.known.all_apart();
-        let (desired, tokens) = (&self.known.desired, &self.members.tokens);
-        let mut placed = clients::placed_on_demoted(desired, &self.known.placing, &tasks);
-        let mut ports = self.known.desired.catalog.ports();
-        let tokens = tokens.views(desired, &self.known.clock);
-        let mut ports_of = |id| ports.remove(id).unwrap_or_default();
-        let mut view = ClusterView {
-            cluster: self.known.desired.registry.cluster(),
-            created_at: roster
-                .values()
-                .map(|node| self.known.clock.shown(node.admitted_at))
-                .min()
-                .unwrap_or_default(),
-            this_node: self.known.me(),
-            nodes: roster
-                .iter()
-                .chain(self.known.desired.catalog.evicted())
-                .map(|(id, node)| {
-                    let view = NodeView {
-                        apart_from: apart.remove(id).unwrap_or_default(),
-                        placed: placed.remove(id).unwrap_or_default(),
-                        ..viewing::node_view(&self.known, id, node)
-                    };
-                    (*id, view)
-                })
-                .collect(),
-            services: services
-                .iter()
-                .map(|(id, one)| {
-                    (
-                        *id,
-                        viewing::service_view(
-                            &self.known.placing,
-                            &self.known.clock,
-                            one,
-                            ports_of(id),
-                        ),
-                    )
-                })
-                .collect(),
-            networks: viewing::network_views(&self.known.desired, &self.known.clock),
-            secrets: viewing::file_views(&self.known.desired, &self.known.clock, FileKind::Secret),
-            configs: viewing::file_views(&self.known.desired, &self.known.clock, FileKind::Config),
-            tasks,
-            pending,
-            pending_since,
-            spec: self.known.desired.catalog.cluster_spec().clone(),
-            spec_version: self
-                .known
-                .desired
-                .registry
-                .entry(&cluster_key())
-                .map_or(0, Entry::version),
-            held_back: viewing::held_back(&self.known.desired, &self.known.clock),
-            partitions: self.known.contact.partitions.reports(),
-            desired_root: self.known.desired.registry.digests().root(),
-            warnings: viewing::warnings(&self.known.desired, &self.known.clock, &tokens),
-            tokens,
-        };
-        viewing::addresses::fill_in(&self.known.desired, &mut view);
-        Arc::new(view)
+        Arc::new(viewing::whole::view(&mut self.known, &self.members.tokens))
     }
 }

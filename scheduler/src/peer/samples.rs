@@ -98,6 +98,8 @@ pub(super) fn view_of(known: &Knowledge) -> ClusterView {
         tasks: BTreeMap::new(),
         pending: Vec::new(),
         pending_since: BTreeMap::new(),
+        homes: Default::default(),
+        copies: Vec::new(),
         spec: ClusterSpec::default(),
         spec_version: 0,
         tokens: Vec::new(),

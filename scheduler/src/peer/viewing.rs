@@ -1,6 +1,8 @@
 //! Builds the view of the cluster for users and programs. This happens on request, if something has changed.
 
 pub(super) mod addresses;
+mod copies;
+pub(super) mod whole;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

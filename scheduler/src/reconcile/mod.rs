@@ -186,11 +186,11 @@ pub struct Situation<'a> {
 }
 
 impl Situation<'_> {
-    /// Whether a task of a singleton still waits for the service's lease.
+    /// Whether a task still waits for its lease.
     fn waits_for_lease(&self, task: &LocalTask) -> bool {
         let wanted = self.services.get(&task.report.service);
-        let is_singleton = wanted.is_some_and(|wanted| wanted.spec.is_singleton());
-        is_singleton && task.starts_at.is_some() && !task.is_held()
+        let needs_lease = wanted.is_some_and(|wanted| wanted.spec.needs_lease());
+        needs_lease && task.starts_at.is_some() && !task.is_held()
     }
 
     /// Whether a slot is missing only because this node's container engine did not answer. Its task may run well, and

@@ -34,6 +34,7 @@ pub enum Subject {
 /// | `resignation` | the demoted node in its name | nothing |
 /// | `job` | the node in its name. Any member that is not demoted may remove it | runs are repeated, as if a user had ordered the job again |
 /// | `volume-home` | the node that it names as home, unless demoted. If the key ends with that node's id: any member that is not demoted. Any such member may remove it | a slot's home, until the node that runs the slot claims it back |
+/// | `volume-copy` | any member that is not demoted, since the home writes it for the keeper | data of its choice after a restore |
 /// | `eviction` | any member that is not demoted, since the evicted node is away. That node may remove it, too | the node is off the roster until it has fetched the state again |
 /// | `update` | any member that is not demoted, since all see the same tasks | it pauses, ends or rolls back an update |
 /// | `sealed` | any member that is not demoted, since no node can tell who can open the secret | nodes lose a secret's key, as if the secret were removed |

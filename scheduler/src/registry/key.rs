@@ -67,6 +67,9 @@ pub mod kind {
     /// A user's order to move a slot with its data to another node. The node that has the data removes the entry when
     /// the move is over. Name: as for a volume home, without a node.
     pub const VOLUME_MOVE: &str = "volume-move";
+    /// A snapshot of a slot's volumes on a node, or why there is none. Name: as for a volume home, a dot, the id of the
+    /// node, a dot, and a word: see [`CopyTopic`](crate::volume::CopyTopic).
+    pub const VOLUME_COPY: &str = "volume-copy";
     /// The outcome of an update. Name: the service's id, a dot, the update's id, a dot, and a word:
     /// see [`Finding`](crate::update::Finding).
     pub const UPDATE: &str = "update";

@@ -241,6 +241,8 @@ mod tests {
             tasks: BTreeMap::new(),
             pending: Vec::new(),
             pending_since: BTreeMap::new(),
+            homes: Default::default(),
+            copies: Vec::new(),
             tokens: Vec::new(),
             held_back: Vec::new(),
             partitions: Vec::new(),

@@ -205,6 +205,11 @@ impl Mount {
     /// Whether this is a named volume of which each node has its own copy.
     #[must_use]
     pub fn is_local_volume(&self) -> bool {
+        self.is_plain_volume() && !self.is_shared()
+    }
+
+    /// Whether this is a named volume of the local driver without driver options.
+    pub(super) fn is_plain_volume(&self) -> bool {
         self.kind == MountType::Volume
             && !self.source.is_empty()
             && self

@@ -24,6 +24,7 @@ mod service;
 mod site;
 mod template;
 mod validate;
+mod volume_settings;
 mod x_shoal;
 
 pub use cluster::{ClusterSpec, Orchestration, UnusedSettings};
@@ -47,3 +48,4 @@ pub use service::{
 };
 pub use site::{PRIVATE_ENDS, SITE_PORTS, Site, is_public_name};
 pub use validate::SpecError;
+pub use volume_settings::Copies;

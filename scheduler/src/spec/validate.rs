@@ -26,6 +26,9 @@ pub enum SpecError {
     /// The mode is not valid.
     #[error("{0}")]
     Mode(&'static str),
+    /// A setting of the volume with this name is wrong.
+    #[error("volume {0}: {1}")]
+    Volume(String, String),
     /// Too many replicas.
     #[error("a service can have at most {MAX_REPLICAS} replicas, not {0}")]
     TooManyReplicas(u64),

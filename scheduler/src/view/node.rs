@@ -110,6 +110,9 @@ pub struct NodeFacts {
     /// Whether the node's program runs singletons only with a lease. Earlier versions don't know leases.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_leases: bool,
+    /// Whether the node's program knows shared volumes and the copies of volumes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_copies: bool,
 }
 
 impl NodeFacts {

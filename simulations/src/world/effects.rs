@@ -65,7 +65,11 @@ impl World {
             }
             Effect::Copy(copy) => self.begin_copy(index, copy),
             Effect::CancelCopy(_) => self.machines[index].copying = None,
-            Effect::Outdated(volumes) => self.mark_outdated(index, &volumes),
+            Effect::Snapshot { ticket, job } => self.begin_snapshot(index, ticket, job),
+            Effect::CancelSnapshot(ticket) => self.cancel_snapshot(index, ticket),
+            Effect::Outdated(volumes) => {
+                self.mark_outdated(index, &volumes, crate::machine::Origin::Left)
+            }
             Effect::Addresses { node, addresses } => {
                 self.machines[index].disk.keep_addresses(node, addresses);
             }

@@ -9,7 +9,7 @@ use shoal_scheduler::{
 };
 
 use super::World;
-use crate::{Contents, event::EventKind, runtime::between};
+use crate::{Contents, event::EventKind, machine::Origin, runtime::between};
 
 impl World {
     /// Lets a task write to its volumes.
@@ -61,6 +61,7 @@ impl World {
             let contents = Contents {
                 writes: contents.writes.clone(),
                 copy_of: Some(volume.first_used_at),
+                origin: Origin::Sent,
             };
             let target = &mut self.machines[to];
             if target
@@ -84,10 +85,10 @@ impl World {
         }
     }
 
-    pub(super) fn mark_outdated(&mut self, index: usize, volumes: &[MovedVolume]) {
+    pub(super) fn mark_outdated(&mut self, index: usize, volumes: &[MovedVolume], origin: Origin) {
         for volume in volumes {
             if let Some(contents) = self.machines[index].contents.get_mut(&volume.name) {
-                contents.copy_of = Some(volume.first_used_at);
+                (contents.copy_of, contents.origin) = (Some(volume.first_used_at), origin);
             }
         }
     }

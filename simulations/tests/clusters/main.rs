@@ -39,4 +39,5 @@ mod stolen;
 mod stores;
 mod tokens;
 mod updates;
+mod volume_copies;
 mod volume_moves;

@@ -16,12 +16,13 @@ use shoal_scheduler::{
 use shoal_sim::{Outcome, World};
 
 use crate::ordering::ordered;
+pub(crate) use random::{mend, run_seeds};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The service `db` writes to the volume `data`.
-const DB: &str = "db";
+pub(crate) const DB: &str = "db";
 
-fn spec(name: &str, constraints: &[&str]) -> Value {
+pub(crate) fn spec(name: &str, constraints: &[&str]) -> Value {
     let mount = json!({"Type": "volume", "Source": "data", "Target": "/data"});
     json!({
         "Name": name,
@@ -33,13 +34,13 @@ fn spec(name: &str, constraints: &[&str]) -> Value {
     })
 }
 
-fn view(world: &mut World, index: usize) -> std::sync::Arc<ClusterView> {
+pub(crate) fn view(world: &mut World, index: usize) -> std::sync::Arc<ClusterView> {
     let peer = world.machines[index].peer.as_mut();
     peer.expect("the agent runs").view()
 }
 
 /// The order that gives a service this spec.
-fn update(world: &mut World, by: usize, spec: &Value) -> Order {
+pub(crate) fn update(world: &mut World, by: usize, spec: &Value) -> Order {
     let view = view(world, by);
     let known = view
         .services
@@ -54,7 +55,7 @@ fn update(world: &mut World, by: usize, spec: &Value) -> Order {
 }
 
 /// The order that moves `db`. Without a machine, it cancels the move.
-fn move_to(world: &mut World, by: usize, machine: Option<usize>) -> Order {
+pub(crate) fn move_to(world: &mut World, by: usize, machine: Option<usize>) -> Order {
     let view = view(world, by);
     let known = view.services.values().find(|one| one.spec.name == DB);
     Order::MoveVolume {
@@ -65,7 +66,7 @@ fn move_to(world: &mut World, by: usize, machine: Option<usize>) -> Order {
     }
 }
 
-fn set_availability(
+pub(crate) fn set_availability(
     world: &mut World,
     by: usize,
     machine: usize,
@@ -107,7 +108,7 @@ fn with(services: &[&str], machines: usize, seed: u64) -> World {
 }
 
 /// The machines that run `db`.
-fn places(world: &World) -> Vec<usize> {
+pub(crate) fn places(world: &World) -> Vec<usize> {
     let tasks = world.running_tasks(DB).into_iter();
     tasks.map(|(machine, _)| machine).collect()
 }

@@ -8,7 +8,8 @@
 //!
 //! With `--containers`, it measures only idle agents on machines with a container engine: first without containers, and
 //! then with 100 containers on one network. This needs root and everything that `tests/lab check` asks for.
-//! With `--volumes`, it measures moves of containers and their volumes on such machines.
+//! With `--volumes`, it measures moves of containers and their volumes on such machines. With `--copies`, it measures
+//! their copies, and a shared volume.
 
 #![allow(
     missing_docs,
@@ -16,6 +17,7 @@
     reason = "a benchmark prints its results"
 )]
 
+mod copies;
 mod idle;
 mod volumes;
 
@@ -54,6 +56,9 @@ fn main() {
     }
     if std::env::args().any(|argument| argument == "--volumes") {
         return volumes::measure();
+    }
+    if std::env::args().any(|argument| argument == "--copies") {
+        return copies::measure(idle);
     }
     deploying_and_healing(cuts);
     moving(cuts);

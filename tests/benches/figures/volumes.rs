@@ -8,8 +8,11 @@ use super::{STARTED, print_row, shown};
 
 const MACHINES: [usize; 2] = [1, 2];
 /// The task prints the time since the computer's boot every 10 ms. All machines of a lab share that clock.
-const TICKING: &str =
+pub(super) const TICKING: &str =
     "trap exit TERM; while :; do read -r now _ </proc/uptime; echo $$now; sleep 0.01; done";
+
+/// Changes one block of 16 KiB in a hundred.
+pub(super) const CHANGE: &str = "for at in $(seq 0 100 65535); do dd if=/dev/urandom of=file bs=16k seek=$at count=1 conv=notrunc; done";
 
 /// A machine, and a container on it.
 type Task = (usize, String);
@@ -49,8 +52,6 @@ pub(super) fn measure() {
             services.concat()
         ),
     );
-    // One block of 16 KiB in a hundred changes.
-    let change = "for at in $(seq 0 100 65535); do dd if=/dev/urandom of=file bs=16k seek=$at count=1 conv=notrunc; done";
     for (service, what, script) in [
         (
             "db_large",
@@ -60,7 +61,7 @@ pub(super) fn measure() {
         (
             "db_large",
             "back, after 1 % of it has changed",
-            &format!("{change}; sleep 3"),
+            &format!("{CHANGE}; sleep 3"),
         ),
         (
             "db_large",
@@ -111,7 +112,7 @@ fn move_after(lab: &Lab, service: &str, what: &str, script: &str) {
 }
 
 /// The bytes that the first machine has sent and received.
-fn traffic(lab: &Lab) -> u64 {
+pub(super) fn traffic(lab: &Lab) -> u64 {
     let said = lab.run(&["run", "1", "cat", "/proc/net/dev"]);
     let line = said
         .ok()

@@ -36,6 +36,9 @@ fn the_commands_of_the_readme_and_then_of_the_book_work() {
         "compose",
         "placement",
         "your-data",
+        "copies",
+        "shared-volumes",
+        "backups",
     ] {
         follow(&mut machines, &format!("docs/src/{page}.md"));
     }

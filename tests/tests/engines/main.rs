@@ -28,11 +28,13 @@ mod proxies;
 mod publishing;
 mod recorded;
 mod registry;
+mod shared_volumes;
 mod sites;
 mod six;
 mod sources;
 mod task_addresses;
 mod updating;
+mod volume_copies;
 mod volume_moves;
 mod volumes;
 

@@ -10,7 +10,7 @@ const SOON: Duration = Duration::from_secs(90);
 
 /// The task appends numbered rows to a file, and prints each one. It also keeps the last number in a file whose size and
 /// time never change. At its start, it checks that both agree.
-const STACK: &str = r#"
+pub(super) const STACK: &str = r#"
 services:
   db:
     image: IMAGE
@@ -28,14 +28,14 @@ volumes: {data: {}}
 "#;
 
 /// Makes files of all kinds.
-const FILL: &str = "cd /data; mkdir -p tree/empty; cd tree; dd if=/dev/urandom of=big bs=1M count=4; echo a >'a b'; \
+pub(super) const FILL: &str = "cd /data; mkdir -p tree/empty; cd tree; dd if=/dev/urandom of=big bs=1M count=4; echo a >'a b'; \
     ln 'a b' hard; ln -s /etc/passwd soft; mkfifo pipe; truncate -s 64M holes; chown 12:34 big; chmod 4750 big; \
     chown 56:78 /data; chmod 710 /data";
 /// Prints all that must be the same after a move.
-const DESCRIBE: &str = "cd /data; stat -c '%u %g %a' .; stat -c '%N %F %u %g %a %h %Y' tree/*; md5sum tree/big; \
+pub(super) const DESCRIBE: &str = "cd /data; stat -c '%u %g %a' .; stat -c '%N %F %u %g %a %h %Y' tree/*; md5sum tree/big; \
     du -k tree/holes; cat faults 2>/dev/null; true";
 
-fn shoal(lab: &Lab, machine: usize, line: &str) -> Said {
+pub(super) fn shoal(lab: &Lab, machine: usize, line: &str) -> Said {
     let machine = machine.to_string();
     let words: Vec<&str> = ["run", &machine, "shoal"]
         .into_iter()
@@ -44,7 +44,7 @@ fn shoal(lab: &Lab, machine: usize, line: &str) -> Said {
     lab.run(&words)
 }
 
-fn inside(lab: &Lab, (machine, container): &(usize, String), script: &str) -> String {
+pub(super) fn inside(lab: &Lab, (machine, container): &(usize, String), script: &str) -> String {
     let said = lab.engine(*machine, &["exec", container, "sh", "-c", script]);
     said.ok().to_owned()
 }
@@ -56,7 +56,7 @@ fn task_on(lab: &Lab, machines: &[usize]) -> (usize, String) {
 }
 
 /// Checks that the new task goes on with the row after the last one of the old task.
-fn check_rows(lab: &Lab, old: &(usize, String), new: &(usize, String)) {
+pub(super) fn check_rows(lab: &Lab, old: &(usize, String), new: &(usize, String)) {
     let printed = |(machine, container): &(usize, String)| -> Vec<usize> {
         let said = lab.engine(*machine, &["logs", container]);
         said.ok()

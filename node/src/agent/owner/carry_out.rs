@@ -63,9 +63,14 @@ impl Owner {
             Effect::Extend { task, until } => self.tasks.extend(task, until),
             Effect::Stop(task) => self.tasks.stop(task),
             Effect::Remove(task) => self.tasks.remove(task),
-            Effect::Copy(copy) => self.mover.copy(*copy, self.inputs.clone()),
-            Effect::CancelCopy(ticket) => self.mover.cancel(ticket),
-            Effect::Outdated(volumes) => self.mover.mark_outdated(volumes),
+            Effect::Copy(copy) => self.storage.copy(*copy, self.inputs.clone()),
+            Effect::Snapshot { ticket, job } => {
+                self.storage.snapshot(ticket, *job, self.inputs.clone())
+            }
+            Effect::CancelCopy(ticket) | Effect::CancelSnapshot(ticket) => {
+                self.storage.cancel(ticket)
+            }
+            Effect::Outdated(volumes) => self.storage.mark_outdated(volumes),
             Effect::Seal { secret, own, to } => self.seal(secret, own, to),
             Effect::Trust { admitted, revoked } => self.trust(admitted, revoked),
             Effect::Vouch { to, bytes } => self.vouch(to, bytes),

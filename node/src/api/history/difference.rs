@@ -80,6 +80,9 @@ pub(super) fn between(
     partitions(before, after, &mut happened);
     networks(before, after, since, &mut happened);
     services(before, after, since, &mut happened);
+    for (action, service, attributes) in super::copies::between(before, after, since) {
+        happened.add("service", action, service.to_string(), &attributes);
+    }
     files(
         "secret",
         &before.secrets,

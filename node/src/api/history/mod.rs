@@ -1,5 +1,6 @@
 //! Keeps recent events, and sends new ones to the clients that follow them.
 
+mod copies;
 mod difference;
 
 use std::{

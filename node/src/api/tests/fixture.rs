@@ -34,8 +34,8 @@ use super::super::{
     volume_source::VolumeSource,
 };
 use crate::{
-    moving::{Estimate, FoundVolume},
     runtime::{BoxFuture, LogOptions, docker::EngineClient},
+    storage::{Estimate, FoundVolume},
 };
 
 /// Tells the test which logs the server reads, each with the channel for its lines.
@@ -64,6 +64,14 @@ impl SiteTasks for NoListener {
 struct NoVolumes;
 
 impl VolumeSource for NoVolumes {
+    fn run(
+        &self,
+        _: NodeId,
+        _: crate::storage::Job,
+    ) -> BoxFuture<'_, Result<serde_json::Value, String>> {
+        Box::pin(async { Err("no machine answers".to_owned()) })
+    }
+
     fn list_on(&self, _: NodeId, _: Vec<String>) -> BoxFuture<'_, Option<Vec<FoundVolume>>> {
         Box::pin(async { None })
     }

@@ -38,6 +38,8 @@ pub(super) fn obey(view: &mut ClusterView, order: &Order) -> String {
             service.to_string()
         }
         Order::ForgetVolume { volume, .. } => volume.clone(),
+        Order::RecordRestore { service, .. } => service.to_string(),
+        Order::ForgetSnapshot { snapshot } => snapshot.clone(),
         Order::CreateNetwork { spec } => {
             let id = NetworkId(9 << 100);
             let mut made = network(id, &spec.name);

@@ -2,31 +2,34 @@
 
 mod moving;
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::{
-    error::CliError,
+    error::{CliError, each},
     format::{
         human,
         rows::{Layout, ListArgs, row},
         size,
+        words::harmless,
     },
     json_fields::JsonFields,
     query::Target,
-    remove,
     session::Session,
     values::WriteArgs,
 };
 
 const LAYOUT: Layout = Layout {
-    table: "{{.Name}}\t{{.Node}}\t{{.Service}}\t{{.Size}}\t{{.FirstUsed}}\t{{.State}}",
+    table: "{{.Name}}\t{{.Node}}\t{{.Service}}\t{{.Size}}\t{{.FirstUsed}}\t{{.Copies}}\t{{.State}}",
     headers: &[
         ("Name", "VOLUME NAME"),
         ("Node", "NODE"),
         ("Service", "SERVICE"),
         ("Size", "SIZE"),
         ("FirstUsed", "FIRST USED"),
+        ("Copies", "COPIES"),
         ("State", "STATE"),
     ],
     quiet: "Name",
@@ -45,7 +48,7 @@ pub(crate) enum VolumeCommand {
     Release(ReleaseArgs),
     /// Let a slot run on a node with the local volume that was left there
     Adopt(AdoptArgs),
-    /// Remove volumes from this machine, with their data; refused while a container uses them or a slot needs them
+    /// Remove volumes with their data; refused while a container uses them or a service needs them
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
@@ -90,6 +93,9 @@ pub(crate) struct RmArgs {
     /// Names of volumes
     #[arg(required = true, value_name = "VOLUME")]
     volumes: Vec<String>,
+    /// Node on which to remove them [default: this machine if it has the volume, or else the only one that has it]
+    #[arg(long)]
+    node: Option<String>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -117,7 +123,15 @@ pub(crate) async fn run(session: &mut Session, command: VolumeCommand) -> Result
             order(session, &target, &args.service, args.slot).await
         }
         VolumeCommand::Rm(args) => {
-            remove::named(session, "/volumes", &args.volumes, args.write).await
+            each(&args.volumes, async |name: &String| {
+                let target = Target::new("/volumes")
+                    .segment(name)
+                    .maybe("node", args.node.as_ref());
+                let written = session.client.delete(target.concern(args.write)).await?;
+                session.out.line(name)?;
+                session.warn(&written)
+            })
+            .await
         }
     }
 }
@@ -139,6 +153,7 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
     let rows = volumes.iter().map(|volume| {
         let (service, slot) = (volume.text("/Service"), volume.text("/Slot"));
         let service = match slot.is_empty() || volume["IsLeft"] == true {
+            _ if volume["UsedBy"].is_array() => volume.texts("/UsedBy").join(","),
             true => service.to_owned(),
             false => format!("{service}.{slot}"),
         };
@@ -148,11 +163,36 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
             ("Node", volume.text("/Node").to_owned()),
             ("Service", service),
             ("Size", bytes.map_or_else(|| "-".to_owned(), size::show)),
+            ("Copies", copies_of(volume, now)),
             ("State", state_of(volume).to_owned()),
             ("FirstUsed", human::ago(volume.text("/FirstUsedAt"), now)),
         ])
     });
-    args.print(&mut session.out, &LAYOUT, rows.collect())
+    args.print(&mut session.out, &LAYOUT, rows.collect())?;
+    let aside = volumes
+        .iter()
+        .flat_map(|volume| volume.list("/Copies/SetAside"));
+    let aside: BTreeSet<_> = aside
+        .map(|one| (one.text("/ID"), one.text("/Node")))
+        .collect();
+    for (id, node) in aside.into_iter().filter(|_| args.is_table()) {
+        session.out.note(&harmless(&format!(
+            "warning: a restore has replaced data that {node} had, which may be newer. To go back to it: shoal snapshot \
+             restore {id}. To delete it: shoal snapshot rm {id}"
+        )))?;
+    }
+    Ok(())
+}
+
+/// The machines with copies, each with the age of its copy.
+fn copies_of(volume: &Value, now: jiff::Timestamp) -> String {
+    let copies = volume.list("/Copies/Kept").iter().map(|copy| {
+        let age = human::ago(copy.text("/TakenAt"), now).to_lowercase();
+        format!("{} ({})", copy.text("/Node"), age.trim_end_matches(" ago"))
+    });
+    Some(copies.collect::<Vec<_>>().join(", "))
+        .filter(|all| !all.is_empty())
+        .unwrap_or("-".to_owned())
 }
 
 fn state_of(volume: &Value) -> &str {
@@ -164,6 +204,8 @@ fn state_of(volume: &Value) -> &str {
         (true, true) => "left behind, node is down",
         (false, true) => "node is down",
         (false, false) if volume.has("/Move") => volume.text("/Move/Message"),
+        (false, false) if volume.has("/Copies/Troubles/0") => volume.text("/Copies/Troubles/0"),
+        (false, false) if volume["UsedBy"].is_array() => "shared",
         (false, false) => "in use",
     }
 }

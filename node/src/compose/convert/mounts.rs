@@ -84,8 +84,16 @@ impl Stack<'_> {
             item.under(&["volume"])
                 .is_some_and(|node| node.is_true("nocopy")),
         );
+        let settings = declaration.get("x-shoal");
+        if declaration.is_true("external") && settings.is_some() {
+            return Err(format!(
+                "the external volume {source} can't have x-shoal: it keeps the settings with which it was created"
+            ));
+        }
         if !declaration.is_true("external") {
-            options.keep("Labels", json_map(self.labels(declaration.get("labels"))));
+            let mut labels = self.labels(declaration.get("labels"));
+            labels.extend(settings.into_iter().flat_map(labels_of_settings));
+            options.keep("Labels", json_map(labels));
             let driver = Object::default()
                 .put("Name", declaration.text_of("driver"))
                 .put(
@@ -100,6 +108,35 @@ impl Stack<'_> {
             .keep("VolumeOptions", options.take());
         Ok(())
     }
+}
+
+/// The labels for the keys under a volume's `x-shoal`.
+fn labels_of_settings(settings: &Node) -> impl Iterator<Item = (String, String)> {
+    let text = |key| {
+        (
+            key,
+            settings.get(key).and_then(Node::as_text).map(str::to_owned),
+        )
+    };
+    let number = |key| (key, settings.int_of(key).map(|number| number.to_string()));
+    let time = |key| (key, settings.int_of(key).map(quantity::duration_text));
+    let shared = (
+        "shared",
+        settings
+            .get("shared")
+            .map(|_| settings.is_true("shared").to_string()),
+    );
+    let all = [
+        shared,
+        number("copies"),
+        time("every"),
+        text("restore_after"),
+        text("before"),
+        time("pause"),
+        number("limit"),
+    ];
+    all.into_iter()
+        .filter_map(|(key, value)| Some((format!("shoal.{key}"), value?)))
 }
 
 fn bind_options(bind: &Node) -> Json {

@@ -67,6 +67,7 @@ impl Stack<'_> {
         };
         let checked = spec.validate();
         let checked = checked.and_then(|()| spec.check_publish_modes());
+        let checked = checked.and_then(|()| spec.check_volumes());
         let Err(error) = checked.and_then(|()| spec.check_labels(None)) else {
             return;
         };

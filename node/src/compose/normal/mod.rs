@@ -136,7 +136,7 @@ impl Normaliser<'_> {
         let has = |key: &str| entry.value.get(key).is_some();
         let is_service = std::ptr::eq(schema, &FILE) && (has("image") || has("build"));
         let message = match entry.key.as_str() {
-            "x-shoal" => "only a service can have this key: move it into a service".to_owned(),
+            "x-shoal" => "only a service or a volume can have this key: move it there".to_owned(),
             key if key.starts_with("x-") => {
                 // Without this warning, nobody would notice that the settings have no effect.
                 if schema.closest(key) == Some("x-shoal") {

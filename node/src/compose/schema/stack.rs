@@ -65,6 +65,22 @@ static VOLUME: Schema = Schema {
         full("driver_opts", Kind::Labels),
         full("external", Kind::External),
         full("labels", Kind::Labels),
+        full("x-shoal", Kind::Object(&VOLUME_SETTINGS)),
+    ],
+    required: &[],
+    merge: Merge::Keys,
+};
+
+/// Each key becomes a label of the volume. The scheduler checks the values, too.
+static VOLUME_SETTINGS: Schema = Schema {
+    fields: &[
+        full("shared", Kind::Bool),
+        full("copies", Kind::Integer(0, 8)),
+        full("every", Kind::Duration),
+        full("restore_after", Kind::Text),
+        full("before", Kind::Text),
+        full("pause", Kind::Duration),
+        full("limit", Kind::Bytes),
     ],
     required: &[],
     merge: Merge::Keys,

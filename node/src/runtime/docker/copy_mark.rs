@@ -24,6 +24,8 @@ pub(crate) struct CopyMark {
     /// The id of the node that has sent the copy. The sender may record this node as the slot's home at any moment,
     /// so only the sender may replace the copy. `None`: the data has moved away from this node.
     pub(crate) sent_by: Option<String>,
+    /// Whether a snapshot has the same data.
+    pub(crate) is_saved: bool,
 }
 
 fn path_beside(data: &Path) -> PathBuf {

@@ -133,6 +133,7 @@ impl Watcher {
         );
         let mut made = made.map_err(|unfit| NoContainer::Refused(unfit.to_string()))?;
         config::attach(&mut made.body, networks);
+        self.share_volumes(&mut made).await?;
         let first = networks.first();
         let endpoint = first.and_then(|first| {
             let endpoint = networks::endpoint(first, Some(self.address_on(first)?));

@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{credentials::Credentials, error::EngineError};
-use shoal_scheduler::placement::runs_programs_for;
+use shoal_scheduler::{placement::runs_programs_for, spec::ServiceSpec};
 
 use crate::{
     architecture::{family, word_of},
@@ -64,7 +64,16 @@ impl Images {
             return Err(NoImage::Unreachable);
         };
         // Another task may have pulled the image while this one waited.
-        if inspect(docker, image).await?.is_none() {
+        let is_missing = inspect(docker, image).await?.is_none();
+        if is_missing && image == ServiceSpec::SERVER_IMAGE {
+            let imported = super::shared_volumes::import_server_image(docker).await;
+            imported.map_err(|error| {
+                NoImage::Refused(format!(
+                    "can't create the image for shared volumes: {}",
+                    EngineError::of(&error).message()
+                ))
+            })?;
+        } else if is_missing {
             tracing::info!(%image, "pulling an image");
             if let Err(refused) = pull(docker, image, None).await {
                 let credentials = match refused {

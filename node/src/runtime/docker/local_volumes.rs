@@ -1,4 +1,4 @@
-//! Requests to the engine that moves of volumes need.
+//! Requests to the engine that moves and snapshots of volumes need.
 
 use std::{collections::HashMap, path::PathBuf};
 
@@ -8,7 +8,7 @@ use bollard::{
     models::{Volume, VolumeCreateRequest},
     query_parameters::{ListContainersOptionsBuilder, ListVolumesOptions, RemoveVolumeOptions},
 };
-use shoal_scheduler::task::ServiceId;
+use shoal_scheduler::{spec::ServiceSpec, task::ServiceId};
 
 use super::{
     EngineClient, EngineRefusal,
@@ -18,6 +18,7 @@ use super::{
     labels,
     other_containers::{name_of, only_reads},
 };
+use crate::runtime::shared::{mount::Mounts, server};
 
 /// A volume whose data is in a folder of the engine.
 #[derive(Clone, Debug)]
@@ -55,9 +56,13 @@ fn refused(message: String) -> EngineRefusal {
     }
 }
 
-fn refusal(error: &Error) -> EngineRefusal {
+pub(super) fn refusal(error: &Error) -> EngineRefusal {
     match EngineError::of(error) {
         EngineError::Unreachable => absent(),
+        EngineError::NotFound(message) => EngineRefusal {
+            status: 404,
+            message,
+        },
         trouble => refused(trouble.message().to_owned()),
     }
 }
@@ -66,13 +71,18 @@ fn must_be_local(volume: Volume) -> Result<LocalVolume, EngineRefusal> {
     let name = volume.name.clone();
     local(volume).ok_or_else(|| {
         refused(format!(
-            "volume {name} has another driver or driver options, so it can't be part of a move"
+            "volume {name} has another driver or driver options, so Shoal can't copy or replace it"
         ))
     })
 }
 
 impl EngineClient {
-    fn docker(&self) -> Result<Docker, EngineRefusal> {
+    /// The mounts of shared volumes on this machine. `None`: this node runs no containers.
+    pub(crate) fn mounts(&self) -> Option<Mounts> {
+        Some(Mounts::of(&self.0.as_ref()?.owner))
+    }
+
+    pub(super) fn docker(&self) -> Result<Docker, EngineRefusal> {
         self.now().ok_or_else(absent)
     }
 
@@ -147,6 +157,9 @@ impl EngineClient {
         image: &str,
     ) -> Result<(), EngineRefusal> {
         let (shared, docker) = (self.0.as_ref().ok_or_else(absent)?, self.docker()?);
+        if image == ServiceSpec::SERVER_IMAGE {
+            server::needs("the machine").map_err(refused)?;
+        }
         let (architecture, credentials) = (
             shared.facts().architecture,
             shared.credentials.find(service),

@@ -32,10 +32,12 @@ mod new_network;
 mod observed;
 mod other_containers;
 mod preparing;
+mod quiet_tasks;
 mod ranges;
 #[cfg(test)]
 mod samples;
 mod security;
+mod shared_volumes;
 mod task_volumes;
 #[cfg(test)]
 mod tests;
@@ -73,7 +75,10 @@ pub use self::{
     facts::EngineFacts,
     networks::NetworkSource,
 };
-pub(crate) use self::{copy_mark::CopyMark, labels::LAUNCH, local_volumes::LocalVolume};
+pub(crate) use self::{
+    copy_mark::CopyMark, labels::LAUNCH, local_volumes::LocalVolume, quiet_tasks::Paused,
+    shared_volumes::MOUNT_LABEL,
+};
 use self::{
     ends::Ends, engine::Engine, images::Images, networks::Networks, task_volumes::TaskVolumes,
     timeouts::EngineTimeouts, watchers::Shared,

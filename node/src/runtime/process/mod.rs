@@ -74,7 +74,7 @@ const ADOPTION_TIME_MAX: Duration = Duration::from_secs(5);
 const REMOVED: &str = ".removed-";
 
 /// Runs a hidden subcommand, if this process was started for one: as a task's parent or program, as a part of a task's
-/// fence, or as the holder of the tasks' control group. Otherwise returns `None`. Call it first in `main`, before any
+/// fence, for a shared volume, or as the holder of the tasks' control group. Otherwise returns `None`. Call it first in `main`, before any
 /// thread is started, so that these processes stay small.
 #[must_use]
 pub fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
@@ -90,7 +90,9 @@ pub fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCod
         });
     }
     if subcommand != SUBCOMMAND {
-        return None;
+        // A mount that ends together with the agent is better than none.
+        let outlive = || drop(cgroup::outlive_agent());
+        return super::shared::dispatch(subcommand.to_str()?, arguments, outlive);
     }
     Some(shim_main(Path::new(&arguments.next()?)))
 }

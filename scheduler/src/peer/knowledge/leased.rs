@@ -13,7 +13,8 @@ use shoal_membership::NodeId;
 
 use crate::{
     lease::{Hold, Next, Voters},
-    task::{ServiceId, TaskId, TaskReport},
+    spec::ServiceSpec,
+    task::{ServiceId, Slot, TaskId, TaskReport},
 };
 
 /// A task may run only while more than a quarter of its lease is left. So a task that has to stop usually has some time
@@ -80,6 +81,19 @@ pub(crate) fn lease_key(service_name: &str) -> ServiceId {
     ServiceId(u128::from_le_bytes(id))
 }
 
+/// The key of the lease that protects the volumes of a slot.
+fn volume_lease_key(service_name: &str, slot: Slot) -> ServiceId {
+    lease_key(&format!("{service_name}/{slot}"))
+}
+
+/// The key of the lease that the tasks of a slot need. `None`: they need none.
+pub(crate) fn lease_of(spec: &ServiceSpec, slot: Slot) -> Option<ServiceId> {
+    spec.needs_lease().then(|| match spec.is_singleton() {
+        true => lease_key(&spec.name),
+        false => volume_lease_key(&spec.name, slot),
+    })
+}
+
 impl Leased {
     /// The lease with this key, if it lasts long enough for a task. `now` is the time since boot.
     pub(crate) fn lasting(&self, key: &ServiceId, now: Duration) -> Option<Hold> {
@@ -102,7 +116,9 @@ impl Leased {
         let is_live = |task: &&Arc<TaskReport>| !task.state.is_terminal();
         let runs_on = |id: TaskId| now.iter().filter(is_live).any(|task| task.id == id);
         let is_lacking = |task: &TaskReport| {
-            task.lease > 0 && self.lacks.contains_key(&lease_key(&task.service_name))
+            let name = &task.service_name;
+            let keys = || [lease_key(name), volume_lease_key(name, task.slot)];
+            task.lease > 0 && keys().iter().any(|key| self.lacks.contains_key(key))
         };
         let mut before = before.iter().filter(is_live);
         !self.lacks.is_empty() && before.any(|task| is_lacking(task) && !runs_on(task.id))

@@ -13,7 +13,7 @@ use crate::{
     lease::Request,
     peer::{
         Knowledge,
-        knowledge::{Desired, Placing, leased::lease_key},
+        knowledge::{Desired, Placing, leased::lease_of},
     },
     task::{ServiceId, Slot},
 };
@@ -61,13 +61,16 @@ impl Leases {
     }
 }
 
-/// The nodes to which the plan gives the singletons, by the [keys](lease_key) of their leases.
+/// The nodes to which the plan gives the slots that need leases, by the [keys](lease_of) of their leases.
 fn owners_of_singletons(desired: &Desired, placing: &Placing) -> BTreeMap<ServiceId, NodeId> {
     let services = desired.catalog.services().iter();
-    let singletons = services.filter(|(_, service)| service.spec.is_singleton());
-    let owners = singletons.filter_map(|(id, service)| {
-        let owner = placing.slots.get(&(*id, Slot::Number(1)));
-        Some((lease_key(&service.spec.name), owner.copied().flatten()?))
+    let leased = services.filter(|(_, service)| service.spec.needs_lease());
+    let owners = leased.flat_map(|(id, service)| {
+        let slots = (1..=service.spec.mode.slots()).map(Slot::Number);
+        slots.filter_map(|slot| {
+            let owner = placing.slots.get(&(*id, slot)).copied().flatten()?;
+            Some((lease_of(&service.spec, slot)?, owner))
+        })
     });
     owners.collect()
 }

@@ -301,7 +301,7 @@ impl Leases {
 
 fn has_singletons(desired: &Desired) -> bool {
     let mut services = desired.catalog.services().values();
-    services.any(|service| service.spec.is_singleton())
+    services.any(|service| service.spec.needs_lease())
 }
 
 /// How long this node waits before it acts, so that usually only one node does. `None`: it leaves this to the voters.

@@ -106,6 +106,23 @@ pub(super) fn draft_file_update(
 
 pub(super) fn draft_file_removal(desired: &Desired, id: FileId) -> Result<Draft, OrderError> {
     let file = known_file(desired, id)?;
+    let is_key = file
+        .record
+        .spec
+        .labels
+        .contains_key(crate::volume::KEY_LABEL);
+    if is_key
+        && desired
+            .catalog
+            .copies()
+            .all()
+            .any(|(_, copy)| !copy.snapshot.is_empty())
+    {
+        return Err(OrderError::Volume(format!(
+            "secret {} is the key of the snapshots of volumes. Remove them first: see shoal snapshot ls",
+            file.record.spec.name
+        )));
+    }
     let users = desired.users_of(file);
     if !users.is_empty() {
         return Err(OrderError::FileInUse {

@@ -20,6 +20,7 @@ mod publishing;
 mod removal;
 mod role;
 mod service;
+mod shared_volumes;
 mod site;
 mod token;
 pub(super) mod volume;
@@ -36,7 +37,7 @@ use crate::{
     registry::{Key, WRITE_BYTES_MAX},
 };
 use draft::Draft;
-use volume::{adopting, moving};
+use volume::{copies, moving};
 
 /// The maximum size of a write without its payload, in bytes: key, clock and signature.
 const OVERHEAD_BYTES: usize = 64 * 1024;
@@ -94,11 +95,19 @@ impl Outbox {
             }
             WriteRequest::Handover { homes, to } => {
                 let writes = moving::handover(&known.desired, &homes, to);
-                writes.iter().for_each(|(key, _)| self.drop_finding(key));
-                if !writes.is_empty() {
-                    self.write(known, writes, Origin::Handover);
-                }
+                self.write_homes(known, writes);
             }
+            WriteRequest::Takeover(takeover) => {
+                let writes = copies::takeover(&known.desired, &takeover);
+                self.write_homes(known, writes);
+            }
+        }
+    }
+
+    fn write_homes(&mut self, known: &mut Knowledge, writes: Vec<(Key, Option<Vec<u8>>)>) {
+        writes.iter().for_each(|(key, _)| self.drop_finding(key));
+        if !writes.is_empty() {
+            self.write(known, writes, Origin::Handover);
         }
     }
 
@@ -160,26 +169,12 @@ fn draft_order(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<
             Ok(conflicts::keep(&known.desired, draft))
         }
         Order::RemoveService { service } => service::draft_remove(&known.desired, service),
-        Order::ReleaseVolume {
-            service,
-            slot,
-            force,
-        } => volume::draft_release(known, (service, slot), force),
-        Order::AdoptVolume {
-            service,
-            slot,
-            node,
-            force,
-        } => adopting::draft_adoption(known, (service, slot), node, force),
-        Order::MoveVolume {
-            service,
-            slot,
-            node,
-            rate_max,
-        } => moving::draft_move(known, out, (service, slot), node, rate_max),
-        Order::ForgetVolume { node, volume } => {
-            volume::draft_forgetting(&known.desired, node, &volume)
-        }
+        Order::ReleaseVolume { .. }
+        | Order::AdoptVolume { .. }
+        | Order::MoveVolume { .. }
+        | Order::ForgetVolume { .. }
+        | Order::RecordRestore { .. }
+        | Order::ForgetSnapshot { .. } => volume::draft(known, out, order),
         Order::CreateNetwork { spec } => {
             network::draft_network(&known.desired, &known.clock, out, spec)
         }

@@ -8,6 +8,7 @@ use shoal_membership::NodeId;
 
 use crate::{
     peer::knowledge::{Desired, desired::files::File},
+    reconcile::SlotKey,
     registry::{Key, kind},
     sites::SiteSecret,
     spec::{DataPolicy, FileKind},
@@ -112,14 +113,29 @@ pub(super) fn data_held_by(desired: &Desired, node: &NodeId) -> Option<String> {
     let id = node.to_string();
     let homes = desired.catalog.homes();
     let held = homes.filter(|(_, home)| home.node == id);
-    let volumes: BTreeSet<String> = held.map(|(_, home)| home.volume.clone()).collect();
-    let volumes = list(volumes.into_iter().collect(), NAMES_MAX)?;
+    let (copied, lost): (Vec<_>, Vec<_>) = held.partition(|(slot, _)| gets_copies(desired, slot));
+    let [copied, lost] = [copied, lost].map(|homes| {
+        let volumes: BTreeSet<String> = homes.iter().map(|(_, home)| home.volume.clone()).collect();
+        list(volumes.into_iter().collect(), NAMES_MAX)
+    });
     let node = desired.name_for_people(node);
-    Some(format!(
+    let lost = lost.map(|volumes| format!(
         "{node} holds the data of these volumes: {volumes}. Services that use them start on other nodes without \
              this data. If these nodes have old copies of the volumes, the services wait until you decide: see shoal \
              service ps"
-    ))
+    ));
+    let copied = copied.map(|volumes| format!(
+        "{node} holds the newest data of these volumes: {volumes}. Services that use them wait until a copy is \
+         restored: see shoal service ps"
+    ));
+    lost.into_iter()
+        .chain(copied)
+        .reduce(|lost, copied| format!("{lost}. {copied}"))
+}
+
+fn gets_copies(desired: &Desired, slot: &SlotKey) -> bool {
+    let service = desired.catalog.services().get(&slot.0);
+    service.is_some_and(|one| one.spec.copies().is_some())
 }
 
 /// The slots that can't run without this node, because it has their only data. Each has the name of a volume. `None`:
@@ -132,7 +148,12 @@ pub(super) fn slots_with_data_on(desired: &Desired, node: &NodeId) -> Option<Str
         let spec = &catalog.services().get(&service)?.spec;
         let volume = home.volumes().find(|name| is_mounted(spec, name))?;
         let waits = spec.data_policy() == DataPolicy::Home;
-        waits.then(|| format!("{}.{slot} (volume {volume})", spec.name))
+        let older = if gets_copies(desired, &(service, slot)) {
+            ", whose copies may be older"
+        } else {
+            ""
+        };
+        waits.then(|| format!("{}.{slot} (volume {volume}{older})", spec.name))
     });
     list(slots.collect(), NAMES_MAX)
 }

@@ -7,12 +7,12 @@ use serde_json::value::RawValue;
 
 use super::{
     draft::Draft,
-    engine_socket, file, network, publishing, site,
-    volume::{self, renaming, shared_by_replicas, sharing},
+    engine_socket, file, network, publishing, shared_volumes, site,
+    volume::{self, copies, renaming, shared_by_replicas, sharing},
     voters,
 };
 use crate::{
-    order::OrderError,
+    order::{Order, OrderError},
     payload::{EarlierRuns, ServiceRecord, json},
     peer::{
         Knowledge, Outbox,
@@ -35,9 +35,20 @@ pub(super) fn draft_create(
     out: &mut Outbox,
     spec_json: &str,
 ) -> Result<Draft, OrderError> {
+    create(known, spec_json, &mut || {
+        ServiceId(u128::from_le_bytes(out.rng.random()))
+    })
+}
+
+fn create(
+    known: &Knowledge,
+    spec_json: &str,
+    new_id: &mut dyn FnMut() -> ServiceId,
+) -> Result<Draft, OrderError> {
     let (raw, spec) = read_spec(spec_json)?;
     spec.check_labels(None)?;
     spec.check_image(None)?;
+    spec.check_volumes()?;
     if known.desired.catalog.service_named(&spec.name).is_some() {
         return Err(OrderError::NameTaken {
             kind: "service",
@@ -49,7 +60,7 @@ pub(super) fn draft_create(
     voters::check_singleton(&known.desired, &known.leased, &spec)?;
     publishing::check(&known.desired, &spec, None, &ports)?;
     check_references(&known.desired, &spec, None)?;
-    let id = ServiceId(u128::from_le_bytes(out.rng.random()));
+    let id = new_id();
     let given_ports = publishing::choose(&known.desired, id, &spec, &ports)?;
     let created_at = u64::try_from(known.clock.now.wall.as_millis()).unwrap_or(u64::MAX);
     let left = volume::data_left_for(&known.desired, &known.placing, &spec);
@@ -72,13 +83,20 @@ pub(super) fn draft_create(
     draft
         .writes
         .extend(network::networks_again(&known.desired, &spec));
-    match left {
-        Some((_, warning)) => draft.warnings.push(warning),
-        None => renaming::wait_for_decision(&known.desired, &known.placing, &mut draft, id, &spec),
+    match (
+        left,
+        shared_volumes::existing_data(&known.desired, id, &spec),
+    ) {
+        (Some((_, warning)), _) => draft.warnings.push(warning),
+        (None, Some(existing)) => {
+            draft.writes.extend(existing.writes);
+            draft.warnings.extend(existing.warnings);
+        }
+        (None, None) => {
+            renaming::wait_for_decision(&known.desired, &known.placing, &mut draft, id, &spec)
+        }
     }
-    draft
-        .warnings
-        .extend(sharing::volume_warnings(&known.desired, &spec, None));
+    add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
@@ -100,7 +118,7 @@ pub(super) fn draft_update(
     if spec_json.is_some() && !service.spec.container().image.is_empty() {
         check_has_image(&known.desired, &spec)?;
     }
-    if !service.spec.is_singleton() {
+    if !service.spec.needs_lease() {
         voters::check_singleton(&known.desired, &known.leased, &spec)?;
     }
     let ports = known.desired.catalog.ports();
@@ -148,15 +166,57 @@ pub(super) fn draft_update(
         &service.spec,
         &spec,
     ));
-    let warnings = sharing::volume_warnings(&known.desired, &spec, Some(&service.spec));
-    draft.warnings.extend(warnings);
+    add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }
 
+/// Adds the servers of a service's shared volumes to a draft, and the warnings about its volumes. `before`: the spec that
+/// the service has now.
+fn add_volumes(
+    known: &Knowledge,
+    draft: &mut Draft,
+    spec: &ServiceSpec,
+    before: Option<&ServiceSpec>,
+) -> Result<(), OrderError> {
+    let desired = &known.desired;
+    copies::check_versions(desired, spec)?;
+    shared_volumes::check(desired, spec)?;
+    for order in shared_volumes::orders(desired, spec, before) {
+        let server = match order {
+            Order::UpdateService {
+                service,
+                version,
+                spec_json,
+            } => draft_update(known, service, version, spec_json.as_deref())?,
+            Order::CreateService { spec_json } => {
+                let unique = format!("{} {:?} {spec_json}", draft.id, known.clock.now.wall);
+                let id = ServiceId(xxhash_rust::xxh3::xxh3_128(unique.as_bytes()));
+                create(known, &spec_json, &mut || id)?
+            }
+            _ => continue,
+        };
+        draft.writes.extend(server.writes);
+        draft.warnings.extend(server.warnings);
+    }
+    if spec.served_volume().is_none() {
+        draft
+            .warnings
+            .extend(sharing::volume_warnings(desired, spec, before));
+    }
+    draft
+        .warnings
+        .extend(copies::warning(desired, spec, before));
+    draft
+        .warnings
+        .extend(shared_volumes::database_warning(spec));
+    Ok(())
+}
+
 pub(super) fn draft_remove(desired: &Desired, id: ServiceId) -> Result<Draft, OrderError> {
     let service = service(desired, id)?;
+    shared_volumes::check_removal(desired, &service.spec)?;
     let name = service.spec.name.clone();
     let findings = deletions_of_findings_and_jobs(desired, service);
     let older_homes = volume::without_older_homes(desired, id, &name);
@@ -220,6 +280,7 @@ fn next_spec(
     if spec_json.is_some() {
         spec.check_labels(Some(&service.spec))?;
         spec.check_image(Some(&service.spec))?;
+        spec.check_volumes()?;
     }
     if spec.name != service.spec.name {
         return Err(OrderError::Unsupported(

@@ -1,6 +1,7 @@
 //! Orders about local volumes, and the volumes that removed services leave.
 
 pub(super) mod adopting;
+pub(in crate::peer) mod copies;
 pub(in crate::peer) mod group;
 pub(in crate::peer) mod listing;
 pub(in crate::peer) mod moving;
@@ -14,10 +15,10 @@ use shoal_membership::NodeId;
 
 use super::draft::Draft;
 use crate::{
-    order::OrderError,
+    order::{Order, OrderError},
     payload::{VolumeHome, json},
     peer::{
-        Knowledge,
+        Knowledge, Outbox,
         knowledge::{
             Desired, Placing,
             desired::catalog::{name_of_slot, slot_of_name},
@@ -34,6 +35,51 @@ pub(super) use sharing::shared_by_replicas;
 
 /// The maximum number of slots of removed services whose homes are kept. Above this, the oldest are forgotten.
 const LEFT_MAX: usize = 1_000;
+
+/// Drafts an order about volumes.
+pub(super) fn draft(
+    known: &Knowledge,
+    out: &mut Outbox,
+    order: Order,
+) -> Result<Draft, OrderError> {
+    match order {
+        Order::ReleaseVolume {
+            service,
+            slot,
+            force,
+        } => draft_release(known, (service, slot), force),
+        Order::AdoptVolume {
+            service,
+            slot,
+            node,
+            force,
+        } => adopting::draft_adoption(known, (service, slot), node, force),
+        Order::MoveVolume {
+            service,
+            slot,
+            node,
+            rate_max,
+        } => moving::draft_move(known, out, (service, slot), node, rate_max),
+        Order::ForgetVolume { node, volume } => draft_forgetting(&known.desired, node, &volume),
+        Order::RecordRestore {
+            service,
+            slot,
+            node,
+            volumes,
+            taken_at,
+        } => copies::draft_restored(
+            &known.desired,
+            &known.clock,
+            (service, slot),
+            node,
+            (&volumes, taken_at),
+        ),
+        Order::ForgetSnapshot { snapshot } => copies::draft_forgetting(&known.desired, &snapshot),
+        _ => Err(OrderError::Unsupported(
+            "the order is not about volumes".into(),
+        )),
+    }
+}
 
 /// Unbinds a slot from the node that holds its volume. If that node runs the slot now, this needs `force`, since
 /// the slot may move and leave its data behind.
@@ -130,8 +176,10 @@ pub(in crate::peer) fn with_home(
     let own = Key::system(kind::VOLUME_HOME, own);
     let others = without_homes(desired, |one| one == slot);
     let mut writes: Vec<_> = others.filter(|(key, _)| *key != own).collect();
+    let former = desired.catalog.home(slot);
     let home = VolumeHome {
         first_used_at: ownership::first_use(desired, slot.1, home),
+        restore: home.restore.clone().or_else(|| former?.restore.clone()),
         ..home.clone()
     };
     writes.push((own, json(&home)));
@@ -152,7 +200,7 @@ fn without_volumes(
 }
 
 /// The slot's name for users, such as `db.1`.
-fn slot_for_people(desired: &Desired, slot: &SlotKey) -> String {
+pub(in crate::peer) fn slot_for_people(desired: &Desired, slot: &SlotKey) -> String {
     let service = desired.catalog.services().get(&slot.0);
     service.map_or_else(
         || name_of_slot(slot),

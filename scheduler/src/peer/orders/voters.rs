@@ -86,7 +86,7 @@ pub(super) fn check_singleton(
     leased: &Leased,
     spec: &ServiceSpec,
 ) -> Result<(), OrderError> {
-    if !spec.is_singleton() {
+    if !spec.needs_lease() {
         return Ok(());
     }
     // A new member tells its facts a moment after it has joined.

@@ -15,6 +15,7 @@ use crate::{
     },
     reconcile::SlotKey,
     registry::{Key, Signed},
+    volume::Restore,
 };
 
 /// The maximum number of requests that wait.
@@ -37,7 +38,7 @@ pub(crate) enum Origin {
         key: Key,
         payload: Option<Vec<u8>>,
     },
-    /// The end of a move. If it fails, `running/moves.rs` requests it again.
+    /// The end of a move or a restore. If it fails, `running/` requests it again.
     Handover,
 }
 
@@ -66,6 +67,20 @@ pub(crate) enum WriteRequest {
         homes: Vec<SlotKey>,
         to: NodeId,
     },
+    /// This node has restored a copy of volumes, and becomes their home. All homes change in one write to the disk.
+    Takeover(Box<Takeover>),
+}
+
+/// See [`WriteRequest::Takeover`].
+#[derive(Debug)]
+pub(crate) struct Takeover {
+    /// The slots under which the homes are recorded.
+    pub(crate) homes: Vec<SlotKey>,
+    /// The node that was their home.
+    pub(crate) from: NodeId,
+    /// The names of the restored volumes.
+    pub(crate) volumes: Vec<String>,
+    pub(crate) restore: Restore,
 }
 
 impl WriteRequest {
@@ -159,7 +174,7 @@ impl Outbox {
             WriteRequest::Machine { key, .. } => {
                 tracing::warn!(%key, "the queue of writes is full: dropping a finding of this node");
             }
-            WriteRequest::Handover { .. } => {}
+            WriteRequest::Handover { .. } | WriteRequest::Takeover(_) => {}
         }
     }
 

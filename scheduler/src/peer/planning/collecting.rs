@@ -155,9 +155,12 @@ fn placement_homes(desired: &Desired) -> BTreeMap<SlotKey, placement::Home> {
             let known = desired.catalog.member(&node);
             let hostname = known
                 .map(|node| node.facts.hostname.clone())
-                .unwrap_or_default();
+                .unwrap_or_else(|| "a removed node".to_owned());
             let volume = home.volume.clone();
-            let on_roster = known.is_some();
+            // If the node was removed, a slot with copies waits until one is restored.
+            let service = desired.catalog.services().get(&slot.0);
+            let on_roster =
+                known.is_some() || service.is_some_and(|one| one.spec.copies().is_some());
             Some((
                 slot,
                 placement::Home {

@@ -29,6 +29,7 @@ use crate::{
     sites::SiteSecret,
     spec::FileKind,
     task::{FileId, ServiceId, Slot},
+    volume,
 };
 
 /// How long changes are collected before the secrets are checked.
@@ -215,7 +216,7 @@ pub(crate) fn sealed(desired: &Desired, out: &mut Outbox, secret: FileId, keys: 
 /// managers keep it. A demoted node may open it only if a task with it is placed on that node.
 ///
 /// The certificate of a website is for all nodes, because each of them serves all sites. The keys with which
-/// certificates are ordered or signed are for all managers.
+/// certificates are ordered or signed are for all managers, and so are those of copies and backups.
 pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
     let services = known.desired.catalog.services().values();
     let users: Vec<_> = services
@@ -231,7 +232,9 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
         || users
             .iter()
             .any(|service| service.spec.certificate() == Some(spec.name.as_str()));
-    let is_for_managers = is_certificate || of_sites.is_some();
+    let labels = [volume::KEY_LABEL, volume::SCHEDULE_LABEL];
+    let is_for_snapshots = labels.iter().any(|label| spec.labels.contains_key(*label));
+    let is_for_managers = is_certificate || of_sites.is_some() || is_for_snapshots;
     let may_run = |node: &NodeId| {
         let known = collecting::placement_node(known, node);
         users.iter().any(|service| {

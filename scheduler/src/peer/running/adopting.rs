@@ -50,7 +50,7 @@ impl Running {
             self.adopted.insert(id);
         }
         if !report.state.is_terminal() {
-            self.note_singleton(id, &spec, true);
+            self.note_singleton(id, slot.1, &spec, true);
         }
         self.specs.insert(report.id, spec);
         known.tasks.own.insert(LocalTask {

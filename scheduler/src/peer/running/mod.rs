@@ -4,12 +4,13 @@
 //! those that have to wait for others to stop (`preparing.rs`), handles what the runtimes report (`changes.rs`), and
 //! follows the updates of services (`updating.rs`). It also records the homes of volumes (`homes.rs`) and the finished
 //! runs of jobs (`jobs.rs`). Tasks of singletons also need a lease (`singletons.rs`). If a slot leaves this node on
-//! purpose, its data moves along (`moves.rs`).
+//! purpose, its data moves along (`moves.rs`). `copying/` keeps copies of the data on other nodes.
 //!
 //! It never chooses a node for a slot, and starts nothing before this node has settled.
 
 mod adopting;
 mod changes;
+mod copying;
 mod files;
 mod generic;
 mod homes;
@@ -49,6 +50,7 @@ use crate::{
     spec::{Availability, ServiceSpec},
     task::{ServiceId, TaskId, TaskState},
 };
+use copying::Copying;
 use moves::Moves;
 use singletons::Singleton;
 use updating::Updating;
@@ -77,6 +79,7 @@ pub(crate) struct Running {
     /// Slots whose home this node is claiming back. Their tasks are not stopped.
     claimed: BTreeSet<SlotKey>,
     pub(super) moves: Moves,
+    pub(super) copying: Copying,
     /// Job runs that this node has finished, by service and the write that asked for the run.
     runs: BTreeMap<(ServiceId, u64), JobRecord>,
     /// Tasks that wait for something they need, and since when (monotonic).
@@ -103,6 +106,7 @@ impl Running {
             adopted: BTreeSet::new(),
             claimed: BTreeSet::new(),
             moves: Moves::default(),
+            copying: Copying::default(),
             runs: BTreeMap::new(),
             waiting: BTreeMap::new(),
             based_on: None,
@@ -132,11 +136,13 @@ impl Running {
         self.write_runs(&known.desired, out);
         self.updating.look_at_updates(known, out);
         self.poll_moves(known, out);
+        self.poll_copying(known, out);
         let decision = self.decide(known);
         let again = decision
             .look_again_at
             .into_iter()
             .chain(self.updating.look_again_at())
+            .chain(self.copying.look_again_at())
             .chain(self.moves.look_again_at(now));
         self.look_again_at = again.min();
         self.yields.note(&decision.yielding, now);

@@ -1,4 +1,5 @@
 //! What a move of data (`moves.rs`) means for this node's tasks: they run on during the copy, and stop for its end.
+//! Also says when the tasks are in a state for a snapshot (`copying/`).
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -7,7 +8,7 @@ use shoal_membership::NodeId;
 use super::{Running, missing::Missing};
 use crate::{
     peer::{Knowledge, Outbox, knowledge::Tasks, orders::volume::group::Group},
-    reconcile::SlotKey,
+    reconcile::{LocalTask, SlotKey},
     spec::ServiceSpec,
     task::{TaskId, TaskState},
 };
@@ -34,6 +35,26 @@ impl Running {
         for id in tasks {
             self.stop_task(known, out, id, "its data moves to another node");
         }
+    }
+
+    /// Takes the next steps with the copies of volumes.
+    pub(super) fn poll_copying(&mut self, known: &Knowledge, out: &mut Outbox) {
+        let services = known.desired.catalog.services();
+        // A task of an earlier version may lack the lease. It would go on writing after a restore on another node.
+        let lacks_lease = |task: &LocalTask| {
+            let service = services.get(&task.report.service);
+            service.is_some_and(|one| one.spec.needs_lease())
+                && !self.singletons.contains_key(&task.report.id)
+        };
+        let may_copy = |group: &Group| {
+            let mut tasks = known
+                .tasks
+                .own
+                .live()
+                .filter(|task| group.slots.contains(&task.slot_key()));
+            self.moves.frozen() != Some(group) && !tasks.any(lacks_lease)
+        };
+        self.copying.poll(known, out, may_copy);
     }
 
     /// Whether a slot must have no task, because the last changes of its data are being copied.

@@ -1,4 +1,5 @@
-//! The tasks of singletons. Such a task runs only while this node has the service's lease.
+//! The tasks that run only while this node has a lease: those of singletons, and those whose volumes other nodes would
+//! restore (`copying/`).
 //!
 //! `peer/leases/` gets the leases that the tasks here need. The task's fence, a part of the runtime, ends the task
 //! before its lease ends, even if the agent is dead. This file tells the fence each renewal. If a renewal fails, it
@@ -12,19 +13,28 @@ use std::{
 use super::{Running, missing::Missing};
 use crate::{
     lease::{Hold, Voters, length},
-    peer::{Effect, Knowledge, Outbox, knowledge::leased::lease_key},
+    peer::{
+        Effect, Knowledge, Outbox,
+        knowledge::{Leased, leased::lease_of},
+        orders::volume::group::Group,
+    },
     reconcile::LocalTask,
     spec::ServiceSpec,
-    task::{ServiceId, TaskId},
+    task::{ServiceId, Slot, TaskId},
 };
 
 /// After its grace period, a task may take this much longer to stop.
 const STOP_MARGIN: Duration = Duration::from_secs(60);
 
 /// A task of a singleton that has not ended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Singleton {
     lease: ServiceId,
+    /// The leases of the other slots that write to the task's volumes. The task needs these, too. Otherwise, each of two
+    /// nodes could run one of the slots.
+    companions: Vec<ServiceId>,
+    /// Whether it must not run beside another task with the same lease on this node.
+    runs_alone: bool,
     /// Whether an earlier run of the agent has started it.
     is_adopted: bool,
     /// Until when its fence lets it run, as far as this run of the agent has told the fence (since boot).
@@ -40,6 +50,15 @@ pub(super) struct Singleton {
 }
 
 impl Singleton {
+    /// The task's lease, which ends with the first of its companions. `None`: one of them does not last long enough.
+    fn hold(&self, leased: &Leased, now: Duration) -> Option<Hold> {
+        let mut hold = leased.lasting(&self.lease, now)?;
+        for companion in &self.companions {
+            hold.until = hold.until.min(leased.lasting(companion, now)?.until);
+        }
+        Some(hold)
+    }
+
     /// Whether a task should have stopped long ago, or can't be stopped. Then its end may never be reported.
     fn is_stuck(&mut self, task: &LocalTask, now: Duration, has_lost_engine: bool) -> bool {
         if !task.is_stopping() {
@@ -60,11 +79,19 @@ impl Singleton {
 }
 
 impl Running {
-    /// Remembers a task if it belongs to a singleton.
-    pub(super) fn note_singleton(&mut self, task: TaskId, spec: &ServiceSpec, is_adopted: bool) {
-        if spec.is_singleton() {
+    /// Remembers a task if it needs a lease.
+    pub(super) fn note_singleton(
+        &mut self,
+        task: TaskId,
+        slot: Slot,
+        spec: &ServiceSpec,
+        is_adopted: bool,
+    ) {
+        if let Some(lease) = lease_of(spec, slot) {
             let singleton = Singleton {
-                lease: lease_key(&spec.name),
+                lease,
+                companions: Vec::new(),
+                runs_alone: spec.is_singleton(),
                 is_adopted,
                 until: None,
                 grace: spec.container().stop_grace(),
@@ -89,34 +116,66 @@ impl Running {
         // earlier task may still be stopping here.
         let mut others = self.singletons.iter().filter(|(other, _)| **other != id);
         let is_running = |id: &TaskId| known.tasks.own.get(id).is_some_and(is_with_runtime);
-        if others.any(|(other, singleton)| singleton.lease == key && is_running(other)) {
+        if others.any(|(other, one)| one.lease == key && one.runs_alone && is_running(other)) {
             let words = "preparing; waits until the service's earlier task has ended";
             return Err(Missing::anywhere(words.to_owned()));
         }
         if let Some(words) = known.waits_for_unprotected(id) {
             return Err(Missing::anywhere(format!("preparing; {words}")));
         }
-        let Some(hold) = known.leased.lasting(&key, known.clock.now.boot) else {
-            let lack = known.leased.lacks.get(&key);
+        let companions = self.companions_of(known, id)?;
+        let Some(singleton) = self.singletons.get_mut(&id) else {
+            return Ok(None);
+        };
+        singleton.companions = companions;
+        let Some(hold) = singleton.hold(&known.leased, known.clock.now.boot) else {
+            let mut keys = [key]
+                .into_iter()
+                .chain(singleton.companions.iter().copied());
+            let lack = keys.find_map(|key| known.leased.lacks.get(&key));
             let waits = || Missing::anywhere("preparing; waits for the service's lease".to_owned());
             return Err(lack.map_or_else(waits, |lack| match lack.is_here_only {
                 true => Missing::here(lack.words.clone()),
                 false => Missing::anywhere(lack.words.clone()),
             }));
         };
-        if let Some(singleton) = self.singletons.get_mut(&id) {
-            singleton.until = Some(hold.until);
-        }
+        singleton.until = Some(hold.until);
         Ok(Some(hold))
+    }
+
+    /// The leases of the slots that write to the same volumes as a task. Fails if another node has restored the volumes
+    /// while the task waited.
+    fn companions_of(&self, known: &Knowledge, id: TaskId) -> Result<Vec<ServiceId>, Missing> {
+        let has_copies = self
+            .specs
+            .get(&id)
+            .is_some_and(|spec| spec.copies().is_some());
+        let task = known.tasks.own.get(&id).filter(|_| has_copies);
+        let Some(group) = task.and_then(|task| Group::of(&known.desired, &task.slot_key()).ok())
+        else {
+            return Ok(Vec::new());
+        };
+        if group.from != known.me() {
+            let home = known.desired.name_for_people(&group.from);
+            return Err(Missing::anywhere(format!(
+                "preparing; waits because its data is on {home}"
+            )));
+        }
+        let services = known.desired.catalog.services();
+        let slots = group.slots.iter();
+        Ok(slots
+            .filter_map(|(service, slot)| lease_of(&services.get(service)?.spec, *slot))
+            .collect())
     }
 
     /// Says which leases the tasks need, tells the fences about renewed leases, and stops tasks whose lease ends soon.
     pub(crate) fn poll_singletons(&mut self, known: &mut Knowledge, out: &mut Outbox) {
-        if self.singletons.is_empty() && known.leased.wanted.is_empty() {
+        let restores = self.copying.leases().map(|lease| (lease, false));
+        let mut wanted: BTreeMap<ServiceId, bool> = restores.collect();
+        if self.singletons.is_empty() && wanted.is_empty() && known.leased.wanted.is_empty() {
             return;
         }
-        let (mut wanted, mut unprotected) = (BTreeMap::new(), Vec::new());
-        let mut lapsing = BTreeSet::new();
+        let (mut lapsing, mut unprotected) = (BTreeSet::new(), Vec::new());
         let now = known.clock.now.boot;
         let longest = known.leased.voters.as_ref().map(Voters::longest);
         let longest = longest.unwrap_or(length::MAX);
@@ -135,13 +194,17 @@ impl Running {
             let is_stuck = singleton.is_stuck(task, now, has_lost_engine);
             if is_stuck && singleton.has_had_its_time(now, longest) {
                 lapsing.insert(singleton.lease);
+                lapsing.extend(&singleton.companions);
                 return true;
             }
             *wanted.entry(singleton.lease).or_default() |= singleton.is_adopted;
+            for companion in &singleton.companions {
+                wanted.entry(*companion).or_default();
+            }
             if is_stuck || !is_with_runtime(task) {
                 return true;
             }
-            match known.leased.lasting(&singleton.lease, known.clock.now.boot) {
+            match singleton.hold(&known.leased, now) {
                 Some(hold) if singleton.until < Some(hold.until) => {
                     singleton.until = Some(hold.until);
                     let (task, until) = (*id, hold.until);
@@ -173,6 +236,7 @@ mod tests {
     use super::*;
     use crate::{
         lease::VoterId,
+        peer::knowledge::leased::lease_key,
         peer::samples::{at, knowledge, ran_since},
         task::TaskState,
     };
@@ -198,7 +262,7 @@ mod tests {
         known.leased.voters = Some(Voters::founded_by(voter));
         known.tasks.own.insert(ran_since(BOT.0, 0));
         let mut running = Running::new(Duration::ZERO);
-        running.note_singleton(BOT, &spec(), true);
+        running.note_singleton(BOT, Slot::Number(1), &spec(), true);
         (running, known, out)
     }
 
@@ -240,7 +304,7 @@ mod tests {
         let mut next = ran_since(2, 0);
         next.starts_at = Some(Duration::ZERO);
         known.tasks.own.insert(next);
-        running.note_singleton(TaskId(2), &spec(), false);
+        running.note_singleton(TaskId(2), Slot::Number(1), &spec(), false);
         hold_until(&mut known, 200);
         let mut lease = |known: &Knowledge, id| running.lease_for(known, TaskId(id)).ok();
         assert_eq!(lease(&known, 2), None, "the earlier task still runs");
@@ -274,7 +338,7 @@ mod tests {
             let (mut running, mut known, mut out) = with_bot();
             let mut spec = spec();
             spec.task_template.container_spec.image = image.into();
-            running.note_singleton(BOT, &spec, true);
+            running.note_singleton(BOT, Slot::Number(1), &spec, true);
             hold_until(&mut known, 107);
             known.config.facts.engine_trouble = "it does not answer".into();
             told(&mut running, &mut known, &mut out);

@@ -72,7 +72,7 @@ impl Running {
             held,
             running_since: None,
         };
-        self.note_singleton(id, &version.spec, false);
+        self.note_singleton(id, slot.1, &version.spec, false);
         self.specs.insert(id, version.spec);
         known.tasks.own.insert(task);
         publishing::tell_own_tasks(known, out);

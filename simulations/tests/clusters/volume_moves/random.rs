@@ -3,6 +3,8 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use tracing_subscriber::fmt::format::Writer;
+
 use super::*;
 
 const MACHINES: usize = 3;
@@ -45,9 +47,10 @@ fn strike(world: &mut World, rng: &mut ChaCha8Rng) {
     world.order(by, order);
 }
 
-fn mend(world: &mut World) {
+/// Ends all faults.
+pub(crate) fn mend(world: &mut World) {
     world.links.mend();
-    for machine in 0..MACHINES {
+    for machine in 0..world.machines.len() {
         world.machines[machine].disk.is_full = false;
         if world.machines[machine].peer.is_none() {
             world.boot(machine);
@@ -100,7 +103,28 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn no_write_is_lost_and_no_volume_has_two_writers_whatever_happens_during_moves() {
-    let seeds = std::env::var("SHOAL_SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
+    run_seeds(SEEDS, run);
+}
+
+/// Runs the first seeds. `usual`: how many, unless `SHOAL_SEEDS` is set. `run` returns how often the data has moved. With
+/// `SHOAL_SEED`, only that seed runs, and it prints the logs of all nodes.
+#[expect(clippy::print_stdout, reason = "the test harness captures it")]
+pub(crate) fn run_seeds(usual: u64, run: fn(u64) -> usize) {
+    if let Ok(seed) = std::env::var("SHOAL_SEED") {
+        let timer: fn(&mut Writer<'_>) -> std::fmt::Result = |line| {
+            let (at, machine) = shoal_sim::moment();
+            write!(line, "{at:.3?} n{}", machine + 1)
+        };
+        let log = tracing_subscriber::fmt()
+            .with_timer(timer)
+            .with_target(false)
+            .with_ansi(false)
+            .with_test_writer();
+        tracing::subscriber::with_default(log.finish(), || run(seed.parse().expect("a number")));
+        return;
+    }
+    let seeds =
+        std::env::var("SHOAL_SEEDS").map_or(usual, |seeds| seeds.parse().expect("a number"));
     let runs = (0..seeds).map(|seed| (seed, std::panic::catch_unwind(|| run(seed))));
     let (mut failed, mut moves) = (Vec::new(), 0);
     for (seed, run) in runs {

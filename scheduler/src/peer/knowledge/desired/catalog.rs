@@ -2,6 +2,7 @@
 //! changed entries are decoded again.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -11,6 +12,7 @@ use imbl::OrdMap;
 use shoal_membership::NodeId;
 
 use super::{
+    copies::{CopyRecords, payloads},
     files::Files,
     service::{Service, read_service, service_of_finding},
 };
@@ -54,6 +56,7 @@ pub(crate) struct Catalog {
     evicted: BTreeMap<NodeId, Arc<Node>>,
     /// By the service's [`data_id`](crate::payload::ServiceRecord::data_id).
     homes: BTreeMap<SlotKey, VolumeHome>,
+    copies: CopyRecords,
     networks: BTreeMap<NetworkId, NetworkRecord>,
     files: Files,
     cluster: ClusterSpec,
@@ -183,6 +186,10 @@ impl Catalog {
         homes.filter(move |(slot, _)| !used.contains(&slot.0))
     }
 
+    pub(crate) fn copies(&self) -> &CopyRecords {
+        &self.copies
+    }
+
     pub(crate) fn networks(&self) -> &BTreeMap<NetworkId, NetworkRecord> {
         &self.networks
     }
@@ -230,6 +237,11 @@ impl Catalog {
                 kind::VOLUME_HOME => {
                     self.refresh_home(registry, key);
                     touched.services = true;
+                }
+                kind::VOLUME_COPY => {
+                    if let Some(slot) = slot_of_name(&key.name) {
+                        self.copies.refresh(registry, key, slot);
+                    }
                 }
                 kind::NETWORK => self.refresh_network(registry, key),
                 kind::SECRET | kind::CONFIG => self.files.refresh(registry, key),
@@ -355,15 +367,19 @@ impl Catalog {
             return;
         };
         let own = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
-        let own = registry.read_as::<VolumeHome>(&own);
-        // An entry by the home's own node has priority over an entry that managers wrote for that node.
-        let home = own.or_else(|| {
-            let entries = registry.of_kind("system", kind::VOLUME_HOME);
-            let mut others = entries.filter(|(key, _, _)| slot_of_name(&key.name) == Some(slot));
-            others.find_map(|(key, _, _)| registry.read_as::<VolumeHome>(key))
-        });
-        match home {
-            Some((home, _)) => self.homes.insert(slot, home.after_move()),
+        let entries = registry.of_kind("system", kind::VOLUME_HOME);
+        let keys = entries.map(|(key, _, _)| key);
+        let mut keys: Vec<&Key> = keys
+            .filter(|key| slot_of_name(&key.name) == Some(slot))
+            .collect();
+        // A later restore has priority. Next, an entry by the home's own node has priority over an entry that managers
+        // wrote for that node.
+        keys.sort_by_key(|key| (**key == own, Reverse(*key)));
+        let homes = keys
+            .into_iter()
+            .flat_map(|key| payloads::<VolumeHome>(registry, key));
+        match homes.max_by_key(VolumeHome::generation) {
+            Some(home) => self.homes.insert(slot, home.after_move()),
             None => self.homes.remove(&slot),
         };
     }

@@ -8,6 +8,7 @@
 
 mod authority;
 pub(in crate::peer) mod catalog;
+pub(crate) mod copies;
 pub(in crate::peer) mod files;
 pub(in crate::peer) mod returning;
 pub(in crate::peer) mod service;

@@ -106,6 +106,14 @@ impl Group {
         }
     }
 
+    /// The names of all volumes on a node that have the data of a slot.
+    pub(in crate::peer) fn names_on(desired: &Desired, node: &NodeId) -> BTreeSet<String> {
+        let homes = homes_on(desired, node).into_iter();
+        homes
+            .flat_map(|(slot, _, home)| names_of(slot.1, home))
+            .collect()
+    }
+
     fn add(&mut self, desired: &Desired, recorded: SlotKey, home: &VolumeHome) {
         self.homes.insert(recorded);
         let first_used_at = ownership::first_use(desired, recorded.1, home).unwrap_or(0);

@@ -84,6 +84,7 @@ pub(in crate::peer) fn to_record(
 ) -> VolumeHome {
     let former = desired.catalog.home(slot);
     let unchanged = VolumeHome {
+        restore: former.and_then(|former| former.restore.clone()),
         first_used_at: former.and_then(|former| former.first_used_at),
         ..home
     };

@@ -40,7 +40,8 @@ pub(in crate::peer::orders) fn shared_by_replicas(spec: &ServiceSpec) -> Option<
     (spec.mode.slots() > 1 && !spec.mode.is_job() && !names.is_empty()).then(|| {
         format!(
             "service {}: each machine has its own copy of volume {names}, so replicas on different machines do not see \
-             each other's files, and replicas on the same machine write to the same files",
+             each other's files, and replicas on the same machine write to the same files. For one volume on all \
+             machines, give it the label shoal.shared=true",
             spec.name
         )
     })

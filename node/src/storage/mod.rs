@@ -1,32 +1,48 @@
-//! Copies volumes to other nodes when their slots move, and tells the sizes of volumes.
+//! The data in volumes: moves it to other nodes, keeps copies and backups of it, and shares it between machines.
 //!
-//! rsync does the copying. The agents only carry its bytes, over the cluster's own connections. This module decides
-//! nothing: the peer says what to copy, and when the tasks stop (`scheduler/src/peer/running/moves.rs`).
+//! rsync moves volumes, restic makes snapshots (`snapshots/`, `backups/`), and sshfs shares volumes (`sharing.rs`). The
+//! agents only carry their bytes, over the cluster's own connections. This module decides nothing: the peer says what to
+//! copy, and when the tasks stop (`scheduler/src/peer/running/moves.rs`, `copying/`).
 //!
-//! The receiver collects the files in a volume with a temporary name, so no task can start with a partial copy. Only
+//! The receiver of a move collects the files in a volume with a temporary name, so no task can start with a partial copy. Only
 //! an exact copy gets the real name. A move never replaces data, except for a copy that an earlier move has left.
 
+mod backups;
 mod carrier;
 mod files;
+mod jobs;
 mod receiving;
 mod rsync;
 mod sending;
 mod serving;
+mod sharing;
+mod snapshots;
 mod survey;
 mod wire;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+pub(crate) use backups::{
+    contents::{Contents, Part, Summary},
+    schedule::{LastBackup, Schedule},
+};
 pub use carrier::dispatch;
+pub(crate) use jobs::Job;
 use shoal_membership::NodeId;
 use shoal_net::{Endpoint, RecvStream, SendStream, StreamHeader};
 use shoal_scheduler::{
+    order::Order,
     peer::{Input, Ticket, VolumeCopy},
     view::ClusterView,
-    volume::{CopyFailure, CopyNews, MovedVolume},
+    volume::{CopyFailure, CopyNews, MovedVolume, SnapshotJob},
+};
+pub(crate) use snapshots::{
+    keeping::FoundSnapshot,
+    repository::{Folder, Location, Repository},
 };
 pub(crate) use survey::{Estimate, FoundVolume};
 use tokio::{
@@ -36,27 +52,53 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{sending::Copied, serving::Turns, wire::Request};
-use crate::runtime::docker::{CopyMark, EngineClient, EngineRefusal};
+use crate::{
+    runtime::docker::{CopyMark, EngineClient, EngineRefusal, Paused},
+    vault::Vault,
+};
 
-/// The maximum number of requests of other nodes that are served at a time.
-const SERVED_MAX: usize = 16;
+/// The maximum number of requests of one other node that are served at a time. Each mount and each connection of restic
+/// is one.
+const SERVED_MAX: usize = 64;
+/// The maximum number of the peer's jobs with snapshots that run at a time. restic needs much memory.
+const SNAPSHOTS_MAX: usize = 2;
 
-/// Copies volumes between this node and others. Cheap to clone.
+/// What the storage needs from the agent.
+pub(crate) struct StorageSettings {
+    pub(crate) engine: EngineClient,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) view: watch::Receiver<Arc<ClusterView>>,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) vault: Vault,
+    /// Gives an order to the agent. The view shows whether it was carried out.
+    pub(crate) order: Box<dyn Fn(Order) + Send + Sync>,
+}
+
+/// Does this node's work with the data in volumes. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Mover(Arc<Shared>);
+pub(crate) struct Storage(Arc<Shared>);
 
 struct Shared {
     engine: EngineClient,
     endpoint: Endpoint,
     view: watch::Receiver<Arc<ClusterView>>,
+    data_dir: PathBuf,
+    vault: Vault,
+    order: Box<dyn Fn(Order) + Send + Sync>,
     threads: Handle,
     /// Cancelled when the agent stops.
     stop: CancellationToken,
-    /// The copies that are under way.
+    /// The copies and the jobs with snapshots that are under way.
     copies: Mutex<BTreeMap<Ticket, CancellationToken>>,
     /// What the last copy has left on the other node, for the copy that follows it.
     copied: Mutex<Option<Copied>>,
-    served: Arc<Semaphore>,
+    served: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
+    snapshots: Semaphore,
+    /// For each slot and keeper: the id of the last snapshot, and the files that it has.
+    stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
+    /// The volumes of which a snapshot is being made.
+    reserved: Mutex<BTreeSet<String>>,
+    creating_key: tokio::sync::Mutex<()>,
     turns: Turns,
 }
 
@@ -64,25 +106,72 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Mover {
-    /// Must be called within the Tokio runtime that is to do the work.
-    pub(crate) fn new(
-        engine: EngineClient,
-        endpoint: Endpoint,
-        view: watch::Receiver<Arc<ClusterView>>,
-        stop: CancellationToken,
-    ) -> Self {
-        Self(Arc::new(Shared {
-            engine,
-            endpoint,
-            view,
+impl Storage {
+    /// Must be called within the Tokio runtime that is to do the work. The work ends when `stop` is cancelled.
+    pub(crate) fn start(settings: StorageSettings, stop: CancellationToken) -> Self {
+        let shared = Arc::new(Shared {
+            engine: settings.engine,
+            endpoint: settings.endpoint,
+            view: settings.view,
+            // restic runs in other folders.
+            data_dir: std::path::absolute(&settings.data_dir).unwrap_or(settings.data_dir),
+            vault: settings.vault,
+            order: settings.order,
             threads: Handle::current(),
-            stop,
+            stop: stop.clone(),
             copies: Mutex::default(),
             copied: Mutex::default(),
-            served: Arc::new(Semaphore::new(SERVED_MAX)),
+            served: Mutex::default(),
+            snapshots: Semaphore::new(SNAPSHOTS_MAX),
+            stored: Mutex::default(),
+            reserved: Mutex::default(),
+            creating_key: Default::default(),
             turns: Turns::default(),
-        }))
+        });
+        if let Some(socket) = shared.engine.socket() {
+            let (socket, notes) = (socket.to_owned(), shared.paused_folder());
+            tokio::task::spawn_blocking(move || Paused::resume_all(&socket, &notes));
+        }
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(sharing::run(shared.clone())),
+        );
+        tokio::spawn(stop.run_until_cancelled_owned(backups::schedule::run(shared.clone())));
+        Self(shared)
+    }
+
+    /// Starts a job with snapshots. `inputs` gets its result.
+    pub(crate) fn snapshot(&self, ticket: Ticket, job: SnapshotJob, inputs: mpsc::Sender<Input>) {
+        let (shared, cancelled) = (self.0.clone(), self.0.stop.child_token());
+        locked(&shared.copies).insert(ticket, cancelled.clone());
+        let work = async move {
+            // A restore must not wait for the copies of other slots, which may take hours.
+            let _permit = match job.work {
+                shoal_scheduler::volume::SnapshotWork::Take { .. } => {
+                    shared.snapshots.acquire().await.ok()
+                }
+                _ => None,
+            };
+            let result = snapshots::work(&shared, &job).await;
+            locked(&shared.copies).remove(&ticket);
+            // This fails if the agent is stopping.
+            let _ = inputs.send(Input::Snapshot { ticket, result }).await;
+        };
+        self.0
+            .threads
+            .spawn(cancelled.run_until_cancelled_owned(work));
+    }
+
+    /// Lets a node do some work for a user, and returns its answer.
+    pub(crate) async fn run_on(
+        &self,
+        node: NodeId,
+        job: Job,
+    ) -> Result<serde_json::Value, CopyFailure> {
+        match node == self.0.me() {
+            true => job.run(&self.0).await,
+            false => wire::ask(&self.0, node, &Request::Job(job)).await,
+        }
     }
 
     /// Starts a copy. `inputs` gets the news about it.
@@ -109,7 +198,7 @@ impl Mover {
             .spawn(cancelled.run_until_cancelled_owned(work));
     }
 
-    /// Ends a copy, if it is still under way.
+    /// Ends a copy or a job with snapshots, if it is still under way.
     pub(crate) fn cancel(&self, ticket: Ticket) {
         if let Some(copy) = locked(&self.0.copies).remove(&ticket) {
             copy.cancel();
@@ -125,6 +214,7 @@ impl Mover {
                     service: volume.service,
                     first_used_at: volume.first_used_at,
                     sent_by: None,
+ is_saved: false,
                 };
                 let marked = match engine.volume(&volume.name).await {
                     Ok(Some(found)) => files::blocking(move || mark.put(&found.data)).await.map_err(|error| error.to_string()),
@@ -150,7 +240,12 @@ impl Mover {
             return Some((send, recv));
         }
         let (shared, request) = (self.0.clone(), Request::of(header));
-        let permit = shared.served.clone().try_acquire_owned();
+        let permits = || Arc::new(Semaphore::new(SERVED_MAX));
+        let permits = locked(&shared.served)
+            .entry(from)
+            .or_insert_with(permits)
+            .clone();
+        let permit = permits.try_acquire_owned();
         let work = async move {
             let me = shared.own_name();
             let request = match (request, &permit) {
@@ -160,6 +255,11 @@ impl Mover {
                 (_, Err(_)) => Err(CopyFailure::interruption(format!(
                     "{me} is busy with other volumes"
                 ))),
+                (Some(Request::Mount { volume }), Ok(_))
+                    if sharing::may_mount(&shared.view.borrow(), from, &volume) =>
+                {
+                    Ok(Request::Mount { volume })
+                }
                 (Some(request), Ok(_)) => shared.check_sender(from).map(|()| request),
             };
             serving::serve(&shared, from, request, send, recv).await;
@@ -176,6 +276,16 @@ impl Shared {
         self.view.borrow().this_node
     }
 
+    /// The folder with the repositories for the copies that this node keeps.
+    fn copies_folder(&self) -> PathBuf {
+        self.data_dir.join("copies")
+    }
+
+    /// The folder with one file for each container that is paused for a snapshot.
+    fn paused_folder(&self) -> PathBuf {
+        self.data_dir.join("paused")
+    }
+
     fn name_of(&self, node: NodeId) -> String {
         let view = self.view.borrow();
         view.nodes
@@ -187,7 +297,7 @@ impl Shared {
         self.name_of(self.me())
     }
 
-    /// Only managers may send requests. They can start any task on this machine anyway.
+    /// Only managers may send requests, except for mounts. They can start any task on this machine anyway.
     fn check_sender(&self, from: NodeId) -> Result<(), CopyFailure> {
         let is_manager = self
             .view

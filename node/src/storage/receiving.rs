@@ -8,15 +8,13 @@ use shoal_net::{RecvStream, SendStream};
 use shoal_scheduler::{task::ServiceId, volume::CopyFailure};
 
 use super::{
-    Shared, files,
+    Shared,
+    files::{self, SPARE_BYTES},
     rsync::{self, Server},
     survey::PARTIAL_LABEL,
     wire::{self, Offered},
 };
 use crate::runtime::docker::{CopyMark, LocalVolume};
-
-/// This much space must stay free after a copy, in bytes. The agent and the engine need it.
-const SPARE_BYTES: u64 = 64 << 20;
 
 /// Serves the requests of one other node.
 pub(super) struct Receiver<'a> {
@@ -216,6 +214,7 @@ impl Receiver<'_> {
                 service: offered.volume.service.clone(),
                 first_used_at: offered.volume.first_used_at,
                 sent_by: Some(self.from.to_string()),
+                is_saved: false,
             };
             let placed = files::blocking(move || {
                 mark.put(&real.data)?;
@@ -237,7 +236,7 @@ impl Receiver<'_> {
 
 /// Atomically moves the data of a copy into the real volume. If `is_outdated`, the two folders are exchanged.
 /// Otherwise, the rename fails unless the real volume is empty.
-fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()> {
+pub(super) fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()> {
     match is_outdated {
         true => Ok(renameat2(
             AT_FDCWD,

@@ -9,18 +9,24 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream, StreamHeader};
 use shoal_scheduler::{
-    task::ServiceId,
+    task::{FileId, ServiceId},
     view::harmless,
     volume::{CopyFailure, MovedVolume},
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::Shared;
+use super::{
+    Job, Shared,
+    snapshots::{
+        capturing::Care,
+        repository::{Folder, Repository},
+    },
+};
 
 /// First byte of the header of a stream about volumes.
 const VOLUMES: u8 = 7;
 /// The maximum size of an answer, in bytes.
-const ANSWER_BYTES_MAX: u32 = 1 << 20;
+const ANSWER_BYTES_MAX: u32 = 4 << 20;
 
 /// A volume that a node wants to send.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,7 +38,8 @@ pub(super) struct Offered {
     pub(super) bytes: u64,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// It has no `Debug`, because some requests have passwords.
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all_fields = "PascalCase")]
 pub(super) enum Request {
     /// Get ready for these volumes, and for the tasks of these services. Answer: the bytes that have arrived earlier.
@@ -50,6 +57,32 @@ pub(super) enum Request {
     Estimate { names: Vec<String>, to: String },
     /// Drop all bytes that follow. The answer is empty, and is sent after their end.
     Discard,
+    /// Serve a repository by restic's REST protocol. The answer is empty. The bytes of an HTTP connection follow.
+    Rest {
+        folder: Folder,
+        authorization: String,
+    },
+    /// Tell what one of the repositories for copies has. Answer: `Kept`.
+    Kept { repository: String },
+    /// Delete the old snapshots of such a repository, except those with these ids. The answer is empty.
+    Tidy {
+        repository: String,
+        needed: Vec<String>,
+        is_full: bool,
+    },
+    /// Store a snapshot of these volumes for a backup. Answer: its id.
+    BackUp {
+        repository: Repository,
+        volumes: Vec<String>,
+        care: Care,
+        tag: String,
+    },
+    /// Tell the value of a secret, for a backup. Answer: the value in base64.
+    OpenSecret { secret: FileId },
+    /// Do some work for a user. The job says what the answer is.
+    Job(Job),
+    /// Connect to the server of a shared volume. The answer is empty. The bytes of a session follow.
+    Mount { volume: String },
 }
 
 pub(super) fn is_about_volumes(header: &StreamHeader) -> bool {

@@ -11,8 +11,12 @@ use shoal_scheduler::volume::CopyFailure;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Shared, locked,
+    Shared,
+    backups::creating,
+    locked,
     receiving::Receiver,
+    sharing,
+    snapshots::{self, keeping},
     survey,
     wire::{self, Request},
 };
@@ -47,8 +51,8 @@ pub(super) async fn serve(
     mut recv: RecvStream,
 ) {
     let (receiver, gone, send) = (Receiver { shared, from }, send.stopped(), &mut send);
-    // After its answer, this request still has to clean up.
-    let may_be_given_up = !matches!(request, Ok(Request::Place { .. }));
+    // After its answer, the first request still has to clean up. The second would leave its lock in the repository.
+    let may_be_given_up = !matches!(request, Ok(Request::Place { .. } | Request::Tidy { .. }));
     let work = async {
         match request {
             Err(failure) => wire::answer(send, &Err::<(), _>(failure)).await,
@@ -80,6 +84,43 @@ pub(super) async fn serve(
             Ok(Request::Estimate { names, to }) => {
                 wire::answer(send, &survey::estimate(shared, &names, &to).await).await
             }
+            Ok(Request::Rest {
+                folder,
+                authorization,
+            }) => snapshots::serve(shared, &folder, &authorization, send, &mut recv).await,
+            Ok(Request::Mount { volume }) => {
+                sharing::serve(shared, from, &volume, send, &mut recv).await
+            }
+            Ok(Request::Kept { repository }) => {
+                wire::answer(send, &keeping::kept(shared, &repository)).await
+            }
+            Ok(Request::Tidy {
+                repository,
+                needed,
+                is_full,
+            }) => {
+                wire::answer(
+                    send,
+                    &keeping::tidy(shared, &repository, &needed, is_full).await,
+                )
+                .await
+            }
+            Ok(Request::BackUp {
+                repository,
+                volumes,
+                care,
+                tag,
+            }) => {
+                wire::answer(
+                    send,
+                    &creating::back_up_here(shared, &repository, &volumes, &care, tag).await,
+                )
+                .await
+            }
+            Ok(Request::OpenSecret { secret }) => {
+                wire::answer(send, &creating::open_here(shared, secret)).await
+            }
+            Ok(Request::Job(job)) => wire::answer(send, &job.run(shared).await).await,
             Ok(Request::Discard) => {
                 // After an error, the answer fails, too.
                 let _ = tokio::io::copy(&mut recv, &mut tokio::io::sink()).await;

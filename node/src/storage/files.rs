@@ -16,6 +16,8 @@ use std::{
 
 use crate::wall_time;
 
+/// This much space must stay free after a copy, in bytes. The agent and the engine need it.
+pub(super) const SPARE_BYTES: u64 = 64 << 20;
 /// Times of files may be this much earlier than the clock, because file systems round them.
 const ROUNDING: Duration = Duration::from_secs(2);
 /// The maximum size of the list of changed files, in bytes.
@@ -120,6 +122,59 @@ pub(super) fn flush(folder: &Path) -> io::Result<()> {
 
 pub(super) fn is_empty(folder: &Path) -> io::Result<bool> {
     Ok(fs::read_dir(folder)?.next().is_none())
+}
+
+/// Tells whether any file in some folders has changed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fingerprint {
+    /// `None`: a file has just changed, so its next change may get the same time.
+    hash: Option<u64>,
+    /// The space that the files take on the disk, in bytes.
+    pub(super) bytes: u64,
+    /// Whether no folder has another file system or subvolume in it.
+    pub(super) is_on_one_device: bool,
+}
+
+impl Fingerprint {
+    pub(super) fn of(folders: &[PathBuf]) -> io::Result<Self> {
+        let recent = wall_time::now().saturating_sub(ROUNDING).as_secs()
+            ..=wall_time::now().saturating_add(ROUNDING).as_secs();
+        let mut all = Self {
+            hash: Some(0),
+            bytes: 0,
+            is_on_one_device: true,
+        };
+        for folder in folders {
+            // After a flush, the next write through a memory map changes the file's times again.
+            flush(folder)?;
+            let top = fs::metadata(folder)?;
+            let mut add = |path: &Path, metadata: &Metadata, _| {
+                let state = (
+                    path,
+                    metadata.ino(),
+                    metadata.size(),
+                    metadata.ctime(),
+                    metadata.ctime_nsec(),
+                );
+                let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(state);
+                let sum = all.hash.filter(|_| !recent.contains(&changed_at(metadata)));
+                all.hash = sum.map(|sum| sum.wrapping_add(hash));
+                all.bytes = all
+                    .bytes
+                    .saturating_add(metadata.blocks().saturating_mul(512));
+                all.is_on_one_device &= metadata.dev() == top.dev();
+                Ok(false)
+            };
+            add(folder, &top, false)?;
+            walk(folder, add)?;
+        }
+        Ok(all)
+    }
+
+    /// Whether nothing has changed for certain.
+    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+        self.hash.is_some() && self.hash == other.hash
+    }
 }
 
 /// The state of a folder just before a copy.

@@ -10,7 +10,7 @@ use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL};
 use tokio::{io::AsyncWriteExt, time::timeout};
 
 use super::{
-    Mover, Shared, files,
+    Shared, Storage, files,
     wire::{self, Call, Request},
 };
 use crate::runtime::docker::CopyMark;
@@ -53,7 +53,7 @@ pub(crate) struct Estimate {
     pub(crate) rate: u64,
 }
 
-impl Mover {
+impl Storage {
     /// The volumes of services on a node, and those with these names. `None`: the node does not tell them.
     pub(crate) async fn volumes_on(
         &self,

@@ -1,0 +1,104 @@
+//! `shoal backup`: backups of the whole cluster in a restic repository.
+
+mod repository;
+mod restore;
+mod schedule;
+
+use clap::{Args, Subcommand};
+
+use self::repository::RepositoryArgs;
+use super::{
+    error::CliError,
+    format::{
+        human,
+        rows::{Layout, ListArgs, row},
+        words::harmless,
+    },
+    restoring::job,
+    session::Session,
+};
+use crate::storage::{Job, Summary};
+
+const LAYOUT: Layout = Layout {
+    table: "{{.ID}}\t{{.Created}}\t{{.Services}}\t{{.Volumes}}\t{{.State}}",
+    headers: &[
+        ("ID", "ID"),
+        ("Created", "CREATED"),
+        ("Services", "SERVICES"),
+        ("Volumes", "VOLUMES"),
+        ("State", "STATE"),
+    ],
+    quiet: "ID",
+};
+
+/// Subcommands of `backup`.
+#[derive(Subcommand, Debug)]
+pub(crate) enum BackupCommand {
+    /// Store all services, networks, secrets, configs and volumes in a repository; creates the repository if needed
+    Create(RepositoryArgs),
+    /// List the backups in a repository
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    /// Restore a backup, or some of its services
+    Restore(restore::RestoreArgs),
+    /// Make backups regularly; without options, show the schedule and how the last backup went
+    Schedule(schedule::ScheduleArgs),
+}
+
+/// Options of `backup ls`.
+#[derive(Args, Debug)]
+pub(crate) struct LsArgs {
+    #[command(flatten)]
+    repository: RepositoryArgs,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+/// Runs the command.
+pub(crate) async fn run(session: &mut Session, command: BackupCommand) -> Result<(), CliError> {
+    match command {
+        BackupCommand::Create(args) => create(session, &args).await,
+        BackupCommand::Ls(args) => ls(session, &args).await,
+        BackupCommand::Restore(args) => restore::run(session, &args).await,
+        BackupCommand::Schedule(args) => schedule::run(session, &args).await,
+    }
+}
+
+async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliError> {
+    let (repository, _) = args.read(session).await?;
+    session.out.note(&format!(
+        "Backing up to {}. The first backup of large volumes takes long",
+        repository::shown(&repository.location)
+    ))?;
+    let summary: Summary = job(session, None, &Job::CreateBackup { repository }).await?;
+    session.out.line(&harmless(&summary.id))?;
+    let missing = summary
+        .missing
+        .iter()
+        .map(|missing| format!("the backup lacks {}", harmless(missing)));
+    match summary.is_complete {
+        true => Ok(()),
+        false => Err(CliError::failed(missing.collect::<Vec<_>>().join("\n"))),
+    }
+}
+
+async fn ls(session: &mut Session, args: &LsArgs) -> Result<(), CliError> {
+    let (repository, _) = args.repository.read(session).await?;
+    let listed: Vec<Summary> = job(session, None, &Job::ListBackups { repository }).await?;
+    let now = (session.now)();
+    let rows = listed.into_iter().map(|one| {
+        let state = if one.is_complete {
+            "complete"
+        } else {
+            "incomplete"
+        };
+        row([
+            ("ID", one.id),
+            ("Created", human::ago(&one.taken_at, now)),
+            ("Services", one.services.to_string()),
+            ("Volumes", one.volumes.to_string()),
+            ("State", state.to_owned()),
+        ])
+    });
+    args.list.print(&mut session.out, &LAYOUT, rows.collect())
+}

@@ -1,0 +1,410 @@
+//! `shoal backup restore`: restores all of a backup, or some services with what they need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use serde_json::{Value, json};
+use shoal_scheduler::spec::ServiceSpec;
+
+use super::{
+    super::{
+        error::CliError,
+        format::words::harmless,
+        json_fields::JsonFields,
+        query::Target,
+        restoring::{self, Machine, Restore, job},
+        session::Session,
+        snapshot::name_of,
+        values::WriteArgs,
+    },
+    repository::RepositoryArgs,
+};
+use crate::storage::{Contents, Job, Part, Repository, Summary};
+
+const CONTAINER: &str = "/TaskTemplate/ContainerSpec";
+
+/// Options of `backup restore`.
+#[derive(Args, Debug)]
+pub(crate) struct RestoreArgs {
+    /// Id of the backup [default: the newest complete one]
+    backup: Option<String>,
+    /// Restore only this service, with its volumes, networks, secrets and configs; may be given several times
+    #[arg(long = "service", value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Node that gets all volumes [default: the node that has a volume now, or one with the name that it had]
+    #[arg(long)]
+    node: Option<String>,
+    /// Replace services that exist; the data that they have now is kept as snapshots
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    repository: RepositoryArgs,
+}
+
+fn read(spec: &Value) -> ServiceSpec {
+    serde_json::from_value(spec.clone()).unwrap_or_default()
+}
+
+pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(), CliError> {
+    let (repository, _) = args.repository.read(session).await?;
+    let mut contents = choose(session, &repository, args.backup.as_deref()).await?;
+    select(session, &mut contents, &args.services)?;
+    check_existing(session, &contents, args.force).await?;
+    let machines = restoring::machines(session).await?;
+    let only = args
+        .node
+        .as_ref()
+        .map(|node| restoring::chosen(&machines, node))
+        .transpose()?;
+    let known: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
+    let mut restores: Vec<Restore> = Vec::new();
+    for part in std::mem::take(&mut contents.parts) {
+        let Some(machine) = machine_for(&part, &machines, only, &known, &restores).cloned() else {
+            let name = part.volumes.first().map_or("", |one| &one.volume.name);
+            let words = harmless(&format!(
+                "no manager that is up can take the volume {name} that {} had",
+                part.node
+            ));
+            if part.slots.iter().any(|(_, slot)| slot.is_some()) {
+                return Err(CliError::failed(format!(
+                    "{words}, because each has another volume of that name. Add a machine first"
+                )));
+            }
+            session
+                .out
+                .note(&format!("warning: {words}, because none has that name"))?;
+            continue;
+        };
+        let Part {
+            slots,
+            volumes,
+            snapshot,
+            ..
+        } = part;
+        let fetch = Job::FetchBackup {
+            repository: repository.clone(),
+            snapshot,
+            volumes: volumes.clone(),
+        };
+        restores.push(Restore {
+            slots,
+            volumes,
+            machine,
+            fetch,
+            taken_at: contents.taken_at,
+        });
+    }
+    restoring::fetch(session, &restores).await?;
+    if args.services.is_empty() {
+        label_nodes(session, &machines, &contents).await?;
+    }
+    create_networks(session, &mut contents, args.services.is_empty()).await?;
+    for (kind, files) in [("Secret", &contents.secrets), ("Config", &contents.configs)] {
+        create_files(
+            session,
+            kind,
+            files,
+            &mut contents.services,
+            args.services.is_empty(),
+        )
+        .await?;
+    }
+    // A shared volume must have its server before a service mounts it.
+    contents
+        .services
+        .sort_by_cached_key(|spec| read(spec).served_volume().is_none());
+    restoring::finish(session, &restores, &contents.services).await
+}
+
+async fn choose(
+    session: &mut Session,
+    repository: &Repository,
+    id: Option<&str>,
+) -> Result<Contents, CliError> {
+    let listed: Vec<Summary> = job(
+        session,
+        None,
+        &Job::ListBackups {
+            repository: repository.clone(),
+        },
+    )
+    .await?;
+    let mut newest_first = listed.iter().rev();
+    let found = newest_first.find(|one| id.map_or(one.is_complete, |id| id == one.id));
+    let which = id.map_or("no complete backup".to_owned(), |id| {
+        format!("no backup {id}")
+    });
+    let found = found.ok_or_else(|| {
+        CliError::failed(format!("the repository has {which}: see shoal backup ls"))
+    })?;
+    let age = super::super::format::human::ago(&found.taken_at, (session.now)()).to_lowercase();
+    session.out.note(&format!(
+        "Restoring backup {}, made {age}",
+        harmless(&found.id)
+    ))?;
+    let contents: Contents = job(
+        session,
+        None,
+        &Job::ReadBackup {
+            repository: repository.clone(),
+            id: found.id.clone(),
+        },
+    )
+    .await?;
+    for missing in &contents.missing {
+        session
+            .out
+            .note(&format!("warning: the backup lacks {}", harmless(missing)))?;
+    }
+    Ok(contents)
+}
+
+/// Keeps only these services, the servers of their shared volumes, and the services that write to the same volumes.
+/// Without names, keeps all services except jobs, because a job that is created runs again.
+fn select(
+    session: &mut Session,
+    contents: &mut Contents,
+    names: &[String],
+) -> Result<(), CliError> {
+    let specs: Vec<ServiceSpec> = contents.services.iter().map(read).collect();
+    if let Some(name) = names
+        .iter()
+        .find(|name| specs.iter().all(|spec| spec.name != **name))
+    {
+        let all: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
+        return Err(CliError::failed(harmless(&format!(
+            "the backup has no service {name}. It has: {}",
+            all.join(", ")
+        ))));
+    }
+    let mut wanted: BTreeSet<String> = names.iter().cloned().collect();
+    for spec in specs.iter().filter(|_| names.is_empty()) {
+        match spec.mode.is_job() {
+            true => session.out.note(&harmless(&format!(
+                "Leaving out job {0}, because it would run again. To restore it: --service {0}",
+                spec.name
+            )))?,
+            false => drop(wanted.insert(spec.name.clone())),
+        }
+    }
+    let mounts = specs
+        .iter()
+        .filter(|spec| wanted.contains(&spec.name))
+        .flat_map(|spec| &spec.container().mounts);
+    let servers: Vec<String> = mounts
+        .filter(|mount| mount.is_shared())
+        .map(|mount| ServiceSpec::server_of(&mount.source))
+        .collect();
+    wanted.extend(servers);
+    contents.parts.retain(|part| {
+        part.slots
+            .iter()
+            .any(|(service, _)| wanted.contains(service))
+    });
+    let is_job = |name: &str| {
+        specs
+            .iter()
+            .any(|spec| spec.name == name && spec.mode.is_job())
+    };
+    for part in &mut contents.parts {
+        // A job can't be scaled to 0, so it can't be bound to its volumes before it runs.
+        part.slots.retain(|(service, _)| !is_job(service));
+        wanted.extend(part.slots.iter().map(|(service, _)| service.clone()));
+    }
+    contents.parts.retain(|part| !part.slots.is_empty());
+    contents
+        .services
+        .retain(|spec| wanted.contains(spec.text("/Name")));
+    Ok(())
+}
+
+async fn check_existing(
+    session: &Session,
+    contents: &Contents,
+    force: bool,
+) -> Result<(), CliError> {
+    let mut existing = Vec::new();
+    for name in contents.services.iter().map(|spec| spec.text("/Name")) {
+        let Some(service) = restoring::service(session, name).await? else {
+            continue;
+        };
+        let mut slots = contents.parts.iter().flat_map(|part| &part.slots);
+        if slots.any(|(service, slot)| service == name && slot.is_none()) {
+            return Err(CliError::failed(format!(
+                "the global service {name} has volumes, and exists: remove it first"
+            )));
+        }
+        existing.push(read(&service["Spec"]).served_volume().map_or_else(
+            || format!("service {name}"),
+            |volume| format!("the shared volume {volume}"),
+        ));
+    }
+    match existing.is_empty() || force {
+        true => Ok(()),
+        false => Err(CliError::failed(harmless(&format!(
+            "the restore would replace {}. To do that, add --force",
+            existing.join(", ")
+        )))),
+    }
+}
+
+/// The machine that gets a part's volumes. `None`: there is none. `known`: the volumes that the cluster has now.
+fn machine_for<'a>(
+    part: &Part,
+    machines: &'a [Machine],
+    only: Option<&Machine>,
+    known: &[Value],
+    planned: &[Restore],
+) -> Option<&'a Machine> {
+    let names: Vec<&str> = part
+        .volumes
+        .iter()
+        .map(|one| one.volume.name.as_str())
+        .collect();
+    let used = known
+        .iter()
+        .filter(|one| one["IsLeft"] == false && names.contains(&name_of(one).as_str()));
+    let (own, others): (Vec<&Value>, Vec<&Value>) = used.partition(|one| {
+        let mut slots = part.slots.iter();
+        slots.any(|(service, slot)| {
+            one["Service"] == *service && *slot == one.text("/Slot").parse().ok()
+        })
+    });
+    let is_on = |volumes: &[&Value], machine: &Machine| {
+        volumes.iter().any(|one| one["NodeID"] == machine.id)
+    };
+    let given = |machine: &'a Machine| {
+        planned
+            .iter()
+            .filter(move |one| one.machine.id == machine.id)
+    };
+    let is_global = part.slots.iter().any(|(_, slot)| slot.is_none());
+    let free = machines.iter().filter(|machine| {
+        let is_taken = is_on(&others, machine)
+            || given(machine).any(|one| one.names().iter().any(|name| names.contains(name)));
+        let is_meant = if is_global {
+            machine.name == part.node
+        } else {
+            only.is_none_or(|only| only.id == machine.id)
+        };
+        machine.is_ready && is_meant && !is_taken
+    });
+    free.min_by_key(|machine| {
+        (
+            !is_on(&own, machine),
+            !machine.is_active,
+            machine.name != part.node,
+            given(machine).count(),
+        )
+    })
+}
+
+/// Gives each node the labels that a node of its name had, unless it has these labels. Constraints may need them.
+async fn label_nodes(
+    session: &Session,
+    machines: &[Machine],
+    contents: &Contents,
+) -> Result<(), CliError> {
+    for machine in machines {
+        let mut spec = machine.object["Spec"].clone();
+        for (label, value) in contents
+            .node_labels
+            .get(&machine.name)
+            .into_iter()
+            .flatten()
+        {
+            if spec["Labels"][label].is_null() {
+                spec["Labels"][label] = json!(value);
+            }
+        }
+        if spec != machine.object["Spec"] {
+            let target = Target::update("/nodes", &machine.object, WriteArgs::default());
+            session.client.post(&target, Some(&spec)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Creates the networks that are missing, and lets the services name their networks instead of the old ids.
+async fn create_networks(
+    session: &mut Session,
+    contents: &mut Contents,
+    takes_all: bool,
+) -> Result<(), CliError> {
+    let mut used = BTreeSet::new();
+    let lists = contents
+        .services
+        .iter_mut()
+        .filter_map(|spec| spec.pointer_mut("/TaskTemplate/Networks")?.as_array_mut());
+    for network in lists.flatten() {
+        if let Some(spec) = contents.networks.get(network.text("/Target")) {
+            network["Target"] = spec["Name"].clone();
+        }
+        used.insert(network.text("/Target").to_owned());
+    }
+    let existing: Vec<Value> = session.client.get("/networks").await?;
+    for spec in contents.networks.values() {
+        let name = spec.text("/Name");
+        if (takes_all || used.contains(name))
+            && !existing
+                .iter()
+                .any(|one| one["Name"] == name && one["Scope"] == "swarm")
+        {
+            session
+                .out
+                .note(&format!("Creating network {}", harmless(name)))?;
+            let mut spec = spec.clone();
+            spec["Driver"] = json!("overlay");
+            session.client.post("/networks/create", Some(&spec)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Creates the secrets or configs that are missing, and gives the services their new ids. `kind`: `Secret` or `Config`.
+async fn create_files(
+    session: &mut Session,
+    kind: &str,
+    files: &[Value],
+    services: &mut [Value],
+    takes_all: bool,
+) -> Result<(), CliError> {
+    let (word, name_field) = (kind.to_lowercase(), format!("/{kind}Name"));
+    let lists = services.iter_mut().filter_map(|spec| {
+        spec.pointer_mut(&format!("{CONTAINER}/{kind}s"))?
+            .as_array_mut()
+    });
+    let mut references: Vec<&mut Value> = lists.flatten().collect();
+    let existing: Vec<Value> = session.client.get(format!("/{word}s")).await?;
+    let mut ids: BTreeMap<String, Value> = existing
+        .iter()
+        .map(|one| (one.text("/Spec/Name").to_owned(), one["ID"].clone()))
+        .collect();
+    for spec in files {
+        let name = spec.text("/Name");
+        if !takes_all && references.iter().all(|one| one.text(&name_field) != name) {
+            continue;
+        }
+        if ids.contains_key(name) {
+            session.out.note(&format!(
+                "Keeping {word} {}, which exists: its value may differ from that in the backup",
+                harmless(name)
+            ))?;
+            continue;
+        }
+        session
+            .out
+            .note(&format!("Creating {word} {}", harmless(name)))?;
+        let written = session
+            .client
+            .post(format!("/{word}s/create"), Some(spec))
+            .await?;
+        ids.insert(name.to_owned(), written.body["ID"].clone());
+    }
+    for reference in &mut references {
+        if let Some(id) = ids.get(reference.text(&name_field)) {
+            reference[format!("{kind}ID")] = id.clone();
+        }
+    }
+    Ok(())
+}

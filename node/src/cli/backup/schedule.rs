@@ -1,0 +1,149 @@
+//! `shoal backup schedule`: shows, sets or ends the schedule of backups, which is a secret of the cluster.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::{Value, json};
+use shoal_scheduler::{spec::quantity, volume::SCHEDULE_LABEL};
+
+use super::{
+    super::{
+        error::CliError,
+        file,
+        format::{human, words::harmless},
+        json_fields::JsonFields,
+        query::Target,
+        restoring::{self, job},
+        session::Session,
+        values,
+    },
+    repository::{RepositoryArgs, shown},
+};
+use crate::storage::{Job, LastBackup, Schedule};
+
+/// The label of the secret that describes the schedule to people.
+const WORDS_LABEL: &str = "shoal.backups";
+const EVERY_MIN: Duration = Duration::from_secs(60);
+
+/// Options of `backup schedule`.
+#[derive(Args, Debug)]
+pub(crate) struct ScheduleArgs {
+    /// Make a backup now, and then at this interval, such as 24h
+    #[arg(long, value_parser = values::span, value_name = "TIME")]
+    every: Option<Duration>,
+    /// How many scheduled backups to keep; older ones are deleted
+    #[arg(long, default_value_t = 14, requires = "every", value_parser = clap::value_parser!(u16).range(1..))]
+    keep: u16,
+    /// End the schedule; the backups stay
+    #[arg(long, conflicts_with = "every")]
+    off: bool,
+    #[command(flatten)]
+    repository: RepositoryArgs,
+}
+
+pub(super) async fn run(session: &mut Session, args: &ScheduleArgs) -> Result<(), CliError> {
+    let mut earlier: Vec<Value> = session.client.get("/secrets").await?;
+    earlier.retain(|secret| secret["Spec"]["Labels"][SCHEDULE_LABEL].is_string());
+    match (args.every, args.off) {
+        (None, false) => {
+            return show(
+                session,
+                earlier.iter().max_by_key(|one| one.text("/CreatedAt")),
+            )
+            .await;
+        }
+        (None, true) => session.out.line("No backups are scheduled")?,
+        (Some(every), _) => set(session, args, every).await?,
+    }
+    for secret in earlier {
+        session
+            .client
+            .delete(Target::new("/secrets").segment(secret.text("/ID")))
+            .await?;
+    }
+    Ok(())
+}
+
+async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Result<(), CliError> {
+    if every < EVERY_MIN {
+        return Err(CliError::usage("--every must be at least 1m"));
+    }
+    let (repository, node) = args.repository.read(session).await?;
+    // A wrong password should show now, and not in the log of tomorrow night.
+    job::<()>(
+        session,
+        None,
+        &Job::CreateRepository {
+            repository: repository.clone(),
+        },
+    )
+    .await?;
+    let interval = quantity::duration_text(i64::try_from(every.as_nanos()).unwrap_or(i64::MAX));
+    let words = format!(
+        "every {interval} to {}, keeping {}",
+        shown(&repository.location),
+        args.keep
+    );
+    let schedule = Schedule {
+        repository,
+        every: every.as_secs(),
+        keep: args.keep.into(),
+    };
+    let name = format!("backup-schedule-{:x}", (session.now)().as_millisecond());
+    let labels = [
+        (SCHEDULE_LABEL.to_owned(), node),
+        (WORDS_LABEL.to_owned(), words.clone()),
+    ];
+    let spec = file::spec(&name, labels, None, json!(schedule).to_string().as_bytes());
+    let written = session.client.post("/secrets/create", Some(&spec)).await?;
+    session
+        .out
+        .line(&format!("Backups {words}. The first one begins now"))?;
+    session.warn(&written)
+}
+
+/// Fails if the last backup has failed, so that a monitoring script can use the exit status.
+async fn show(session: &mut Session, secret: Option<&Value>) -> Result<(), CliError> {
+    let Some(secret) = secret else {
+        return session.out.line("No backups are scheduled");
+    };
+    let label = |name: &str| secret["Spec"]["Labels"][name].as_str().unwrap_or_default();
+    let machines = restoring::machines(session).await?;
+    let own = machines.iter().find(|one| one.id == label(SCHEDULE_LABEL));
+    let name = own.map_or("a removed node", |one| &one.name);
+    session.out.line(&format!(
+        "Backups {}, by {name}",
+        harmless(label(WORDS_LABEL))
+    ))?;
+    let is_up = own.is_some_and(|one| one.is_ready);
+    let mut last = LastBackup::default();
+    for machine in machines
+        .iter()
+        .filter(|one| one.is_ready && (!is_up || one.id == label(SCHEDULE_LABEL)))
+    {
+        let found: LastBackup = job(session, Some(&machine.id), &Job::LastBackup).await?;
+        if found.schedule == secret.text("/ID") && found.at >= last.at {
+            last = found;
+        }
+    }
+    let age = human::span(
+        (session.now)()
+            .as_second()
+            .saturating_sub(last.at.try_into().unwrap_or(0)),
+    )
+    .to_lowercase();
+    match last.trouble.as_str() {
+        _ if last.at == 0 && !is_up => Err(CliError::failed(format!(
+            "no backups are made now, because {name} is not a manager that is up"
+        ))),
+        _ if last.at == 0 => session.out.line("The first backup has not ended yet"),
+        "" => session.out.line(&format!(
+            "The last backup is {}, made {age} ago",
+            harmless(&last.id)
+        )),
+        trouble => Err(CliError::failed(format!(
+            "the last backup has failed, {age} ago: {}",
+            harmless(trouble)
+        ))),
+    }
+}

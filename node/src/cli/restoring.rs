@@ -1,0 +1,230 @@
+//! The steps that all restores have in common: fetch the snapshots, stop the services, put the volumes in place, and
+//! start the services again.
+
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use shoal_scheduler::volume::{SavedVolume, short_id};
+
+use super::{
+    error::CliError, format::words::harmless, json_fields::JsonFields, query::Target,
+    session::Session, values::WriteArgs,
+};
+use crate::storage::Job;
+
+/// Time limit for a job of a node. Large volumes need days on a slow link.
+const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
+/// Time limit for the tasks of a service to stop.
+const STOP_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// A node, as a restore needs to know it.
+#[derive(Clone)]
+pub(super) struct Machine {
+    pub(super) id: String,
+    pub(super) name: String,
+    /// Whether it is a manager that is up.
+    pub(super) is_ready: bool,
+    pub(super) is_active: bool,
+    pub(super) object: Value,
+}
+
+/// Volumes to restore on one machine.
+pub(super) struct Restore {
+    /// The services that write to them, each with the number of its slot. A global service has none.
+    pub(super) slots: Vec<(String, Option<u64>)>,
+    pub(super) volumes: Vec<SavedVolume>,
+    pub(super) machine: Machine,
+    /// The job that fetches them.
+    pub(super) fetch: Job,
+    /// When the snapshot was taken, in seconds since 1970.
+    pub(super) taken_at: u64,
+}
+
+impl Restore {
+    pub(super) fn names(&self) -> Vec<&str> {
+        let volumes = self.volumes.iter();
+        volumes.map(|one| one.volume.name.as_str()).collect()
+    }
+}
+
+/// Lets a node do a job. `None`: the node of the agent.
+pub(super) async fn job<T: DeserializeOwned>(
+    session: &Session,
+    node: Option<&str>,
+    job: &Job,
+) -> Result<T, CliError> {
+    let target = Target::new("/shoal/v1/snapshots/jobs").maybe("node", node);
+    let answer = session
+        .client
+        .patient(JOB_TIME_MAX)
+        .post(&target, Some(&json!(job)))
+        .await?;
+    serde_json::from_value(answer.body).map_err(|_| {
+        CliError::failed(
+            "the agent's answer can't be read: use the same version of Shoal on all machines",
+        )
+    })
+}
+
+pub(super) async fn machines(session: &Session) -> Result<Vec<Machine>, CliError> {
+    let nodes: Vec<Value> = session.client.get("/nodes").await?;
+    let machines = nodes.into_iter().map(|node| Machine {
+        id: node.text("/ID").to_owned(),
+        name: harmless(node.text("/Description/Hostname")),
+        is_ready: node.text("/Status/State") == "ready" && node.text("/Spec/Role") == "manager",
+        is_active: node.text("/Spec/Availability") == "active",
+        object: node,
+    });
+    Ok(machines.collect())
+}
+
+/// The machine that `--node` names.
+pub(super) fn chosen<'a>(machines: &'a [Machine], name: &str) -> Result<&'a Machine, CliError> {
+    let mut ready = machines.iter().filter(|one| one.is_ready);
+    let found = ready.find(|one| one.name == name || one.id == name);
+    found.ok_or_else(|| {
+        CliError::failed(format!(
+            "{name} is not a manager that is up: see shoal node ls"
+        ))
+    })
+}
+
+/// The service with exactly this name.
+pub(super) async fn service(session: &Session, name: &str) -> Result<Option<Value>, CliError> {
+    let found: Option<Value> = session
+        .client
+        .find(Target::new("/services").segment(name))
+        .await?;
+    Ok(found.filter(|service| service.text("/Spec/Name") == name))
+}
+
+/// Creates a service, or gives it a new spec. Returns the warnings.
+async fn put(session: &Session, spec: &Value) -> Result<super::client::Written, CliError> {
+    let target = match service(session, spec.text("/Name")).await? {
+        Some(existing) => Target::update("/services", &existing, WriteArgs::default()),
+        None => Target::new("/services/create"),
+    };
+    session.client.post(&target, Some(spec)).await
+}
+
+/// Scales a service to 0, and waits until its tasks have ended on all machines that are up.
+async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
+    let (mut stopped, name) = (spec.clone(), spec.text("/Name"));
+    stopped["Mode"] = json!({"Replicated": {"Replicas": 0}});
+    put(session, &stopped).await?;
+    let (started, filters) = (Instant::now(), json!({"service": {name: true}}));
+    while started.elapsed() < STOP_TIME_MAX {
+        let (tasks, machines) = (
+            Target::new("/tasks").with("filters", &filters),
+            machines(session).await?,
+        );
+        let tasks: Vec<Value> = session.client.get(tasks).await?;
+        let is_live = |task: &Value| {
+            let is_up = machines.iter().any(|one| {
+                one.id == task.text("/NodeID") && one.object.text("/Status/State") == "ready"
+            });
+            is_up && ["preparing", "starting", "running"].contains(&task.text("/Status/State"))
+        };
+        if !tasks.iter().any(is_live) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Err(CliError::failed(format!(
+        "the tasks of service {name} don't stop: see shoal service ps {name}"
+    )))
+}
+
+/// Restores the snapshots into partial copies. No service is affected.
+pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result<(), CliError> {
+    for restore in restores {
+        let names = harmless(&restore.names().join(", "));
+        session.out.note(&format!(
+            "Fetching volume {names} on {}",
+            restore.machine.name
+        ))?;
+        job::<()>(session, Some(&restore.machine.id), &restore.fetch).await?;
+    }
+    Ok(())
+}
+
+async fn place(session: &mut Session, restore: &Restore) -> Result<(), CliError> {
+    let Machine { id, name, .. } = &restore.machine;
+    let slot = restore
+        .slots
+        .first()
+        .map(|(service, slot)| format!("{service}.{}", slot.unwrap_or(0)));
+    let placing = Job::Place {
+        slot: slot.unwrap_or_default(),
+        volumes: restore.volumes.clone(),
+    };
+    let aside: Option<String> = job(session, Some(id), &placing).await?;
+    let names = restore.names().join(",");
+    for (service, slot) in &restore.slots {
+        let Some(slot) = slot else { continue };
+        let target = Target::new("/shoal/v1/snapshots/restored")
+            .with("service", service)
+            .with("slot", slot);
+        let target = target
+            .with("node", id)
+            .with("volumes", &names)
+            .with("taken-at", restore.taken_at);
+        session.client.post(&target, None).await?;
+    }
+    let aside = aside.map(|snapshot| {
+        format!(
+            ". Its earlier data is kept as snapshot {}",
+            short_id(&snapshot)
+        )
+    });
+    session.out.note(&format!(
+        "Restored volume {} on {name}{}",
+        harmless(&names),
+        aside.unwrap_or_default()
+    ))
+}
+
+/// Puts fetched volumes in place, and gives the services these specs, in this order.
+pub(super) async fn finish(
+    session: &mut Session,
+    restores: &[Restore],
+    specs: &[Value],
+) -> Result<(), CliError> {
+    let slots = restores.iter().flat_map(|restore| &restore.slots);
+    let writers: Vec<&String> = slots
+        .filter_map(|(service, slot)| slot.and(Some(service)))
+        .collect();
+    let stopped: Vec<&Value> = specs
+        .iter()
+        .filter(|spec| writers.iter().any(|name| spec["Name"] == **name))
+        .collect();
+    let placing = async {
+        for spec in &stopped {
+            stop(session, spec).await?;
+        }
+        for restore in restores {
+            place(session, restore).await?;
+        }
+        Ok(())
+    };
+    let placed: Result<(), CliError> = tokio::select! {
+        placed = placing => placed,
+        _ = tokio::signal::ctrl_c() => Err(CliError::failed("the restore was interrupted")),
+    };
+    // Don't start the services: some of them would have old data or none.
+    placed.map_err(|error| {
+        let counts = stopped.iter().map(|spec| format!("{}={}", spec.text("/Name"), spec["Mode"]["Replicated"]["Replicas"].as_u64().unwrap_or(1)));
+        let counts = harmless(&counts.collect::<Vec<_>>().join(" "));
+        CliError::failed(format!("{error}\nServices may be stopped now. To start them as they are: shoal service scale {counts}"))
+    })?;
+    super::error::each(specs, async |spec: &Value| {
+        session.out.note(&format!(
+            "Starting service {}",
+            harmless(spec.text("/Name"))
+        ))?;
+        let written = put(session, spec).await?;
+        session.warn(&written)
+    })
+    .await
+}

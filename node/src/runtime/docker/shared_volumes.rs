@@ -1,0 +1,120 @@
+//! Gives containers their shared volumes, and turns the task of a volume's own service into its server.
+
+use std::{collections::HashMap, time::Duration};
+
+use bollard::{
+    Docker,
+    models::{self, MountVolumeOptions, MountVolumeOptionsDriverConfig},
+    query_parameters::CreateImageOptionsBuilder,
+};
+use bytes::Bytes;
+use futures_util::TryStreamExt;
+use shoal_scheduler::spec::ServiceSpec;
+use tokio::time::{sleep, timeout};
+
+use super::{config::Container, creating::NoContainer, watcher::Watcher};
+use crate::runtime::{
+    shared::{mount::Mounts, server},
+    wish::Wish,
+};
+
+/// How long a new task waits for a shared volume.
+const WAIT_MAX: Duration = Duration::from_secs(90);
+/// The label of the engine's volumes that lead to a mount. Its value is the name of the shared volume.
+pub(crate) const MOUNT_LABEL: &str = "shoal.mount-of";
+
+/// Creates the empty image for servers.
+pub(super) async fn import_server_image(docker: &Docker) -> Result<(), bollard::errors::Error> {
+    let options = CreateImageOptionsBuilder::default()
+        .from_src("-")
+        .repo(ServiceSpec::SERVER_IMAGE)
+        .build();
+    // A tar archive without files.
+    let archive = bollard::body_full(Bytes::from(vec![0; 1_024]));
+    let answers = docker.create_image(Some(options), Some(archive), None);
+    answers.try_collect::<Vec<_>>().await.map(drop)
+}
+
+impl Watcher {
+    /// Completes a container that serves a shared volume, or that uses any. Waits until these are available.
+    pub(super) async fn share_volumes(&mut self, made: &mut Container) -> Result<(), NoContainer> {
+        let spec = self.launch.spec.clone();
+        if spec.served_volume().is_some() {
+            return make_server(made, &self.launch.node_name).map_err(NoContainer::Refused);
+        }
+        let mounts = Mounts::of(&self.shared.owner);
+        let of_engine = made
+            .body
+            .host_config
+            .iter_mut()
+            .flat_map(|host| &mut host.mounts)
+            .flatten();
+        // The engine's mounts are in the same order as those of the spec.
+        let all = spec.container().mounts.iter().zip(of_engine);
+        let shared: Vec<_> = all.filter(|(mount, _)| mount.is_shared()).collect();
+        for (mount, of_engine) in shared {
+            let (name, node) = (&mount.source, &self.launch.node_name);
+            tokio::select! {
+                mounted = mount_volume(&mounts, name) => mounted.map_err(|why| {
+                    NoContainer::Refused(format!("{node} can't mount the shared volume {name}: {why}"))
+                })?,
+                _ = self.wishes.wait_for(|wish| *wish > Wish::Run) => return Err(NoContainer::Unwanted),
+            }
+            let device = mounts.files(name).display().to_string();
+            let options = [("type", "none"), ("o", "bind"), ("device", &device)];
+            of_engine.source = Some(Mounts::name_on_engine(name));
+            of_engine.volume_options = Some(MountVolumeOptions {
+                labels: Some(HashMap::from([(MOUNT_LABEL.to_owned(), name.clone())])),
+                driver_config: Some(MountVolumeOptionsDriverConfig {
+                    name: Some("local".to_owned()),
+                    options: Some(
+                        options
+                            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                            .into(),
+                    ),
+                }),
+                ..of_engine.volume_options.take().unwrap_or_default()
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Mounts a volume, and waits until its server answers.
+async fn mount_volume(mounts: &Mounts, name: &str) -> Result<(), String> {
+    let available = async {
+        loop {
+            let (mounts, name) = (mounts.clone(), name.to_owned());
+            let checked = tokio::task::spawn_blocking(move || {
+                mounts.mount(&name).map(|()| mounts.files(&name).is_dir())
+            });
+            if checked.await.map_err(|error| error.to_string())?? {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(500)).await;
+        }
+    };
+    let server = ServiceSpec::server_of(name);
+    let late =
+        |_| format!("the machine that has it does not answer: see shoal service ps {server}");
+    timeout(WAIT_MAX, available).await.map_err(late)?
+}
+
+fn make_server(made: &mut Container, node: &str) -> Result<(), String> {
+    let needs = server::needs(node)?;
+    made.body.entrypoint = Some(needs.command);
+    let host = made.body.host_config.get_or_insert_default();
+    host.network_mode = Some("none".to_owned());
+    let mounts = needs
+        .mounts
+        .into_iter()
+        .map(|(source, target)| models::Mount {
+            source: Some(source),
+            target: Some(target),
+            typ: Some(models::MountType::BIND),
+            read_only: Some(true),
+            ..models::Mount::default()
+        });
+    host.mounts.get_or_insert_default().extend(mounts);
+    Ok(())
+}

@@ -1,0 +1,60 @@
+//! The process that sshfs starts instead of `ssh`. It carries one session between sshfs and the agent's socket.
+
+use std::{
+    io,
+    os::{fd::AsFd, unix::net},
+    path::Path,
+    time::Duration,
+};
+
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::UnixStream,
+    time::{sleep, timeout},
+};
+
+use super::session::{PATIENCE, Session, Stop, UNKNOWN, VERSION};
+use crate::entropy;
+
+pub(super) const SUBCOMMAND: &str = "__link";
+/// The variables with the agent's socket and the name of the volume.
+pub(super) const SOCKET: &str = "SHOAL_SHARED_SOCKET";
+pub(super) const VOLUME: &str = "SHOAL_SHARED_VOLUME";
+/// How long a new session waits for the volume's server, which may be moving to another machine.
+const FIRST_PATIENCE: Duration = Duration::from_secs(45);
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) async fn run() -> io::Result<()> {
+    let [socket, volume] = [SOCKET, VOLUME].map(|name| std::env::var(name).unwrap_or_default());
+    // sshfs gives this process one socket as its input and its output.
+    let sshfs = net::UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    sshfs.set_nonblocking(true)?;
+    let mut session = Session::new(UnixStream::from_std(sshfs)?);
+    let (id, mut patience): ([u8; 16], _) = (entropy::bytes()?, FIRST_PATIENCE);
+    loop {
+        let mut hello = format!("{volume}\n").into_bytes();
+        hello.extend([VERSION, u8::from(patience == FIRST_PATIENCE)]);
+        hello.extend(id.into_iter().chain(session.delivered.to_be_bytes()));
+        let connected = async {
+            loop {
+                match connect(Path::new(&socket), &hello).await {
+                    Ok(connected) => return connected,
+                    Err(_) => sleep(PAUSE).await,
+                }
+            }
+        };
+        let (connection, theirs) = timeout(patience, connected).await?;
+        if theirs == UNKNOWN || session.carry(connection, theirs).await == Stop::Ended {
+            return Ok(());
+        }
+        patience = PATIENCE;
+    }
+}
+
+/// Connects to the server through the agent. Also returns how many bytes the server has delivered.
+async fn connect(socket: &Path, hello: &[u8]) -> io::Result<(UnixStream, u64)> {
+    let mut connection = UnixStream::connect(socket).await?;
+    connection.write_all(hello).await?;
+    let delivered = connection.read_u64().await?;
+    Ok((connection, delivered))
+}

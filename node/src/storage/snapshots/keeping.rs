@@ -1,0 +1,187 @@
+//! The repositories for copies that this machine keeps: lists their snapshots, and deletes old ones.
+
+use std::{collections::BTreeSet, fs};
+
+use serde::{Deserialize, Serialize};
+use shoal_scheduler::volume::CopyFailure;
+
+use super::{
+    capturing::DRAFT,
+    repository::{self, ASIDE, Folder},
+    restic::{Listed, Restic},
+};
+use crate::storage::{Shared, files};
+
+/// This many of the newest snapshots are kept, and the last one of this many days.
+const NEWEST: usize = 3;
+const DAYS: usize = 7;
+/// Old snapshots are deleted when a repository has more than this many. Deleting reads the whole index.
+const SNAPSHOTS_MAX: usize = 24;
+
+/// A snapshot on a machine.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct FoundSnapshot {
+    /// Its repository and its id.
+    pub(crate) name: String,
+    /// The name of its slot, such as `db.1`.
+    pub(crate) slot: String,
+    /// In the format of RFC 3339.
+    pub(crate) taken_at: String,
+    pub(crate) volumes: Vec<String>,
+    /// Whether it has data that a restore has replaced.
+    pub(crate) is_set_aside: bool,
+}
+
+/// What a keeper has in a repository.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(in crate::storage) struct Kept {
+    pub(super) exists: bool,
+    /// The ids of the snapshots.
+    pub(super) ids: Vec<String>,
+    pub(super) free_bytes: u64,
+}
+
+pub(in crate::storage) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
+    let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
+    let mut free = path.ancestors().map(files::free_bytes);
+    Ok(Kept {
+        exists: path.join("config").exists(),
+        ids: repository::ids_in(&path),
+        free_bytes: free.find_map(Result::ok).unwrap_or(0),
+    })
+}
+
+/// The names of this machine's repositories.
+pub(super) fn names(shared: &Shared) -> Vec<String> {
+    let folder = shared.copies_folder();
+    let names = repository::entries(&folder).into_iter().flat_map(|key| {
+        let slots = repository::entries(&folder.join(&key)).into_iter();
+        slots.map(move |slot| format!("{key}/{slot}"))
+    });
+    names.collect()
+}
+
+/// The snapshots on this machine, and why some repositories can't be read. `service`: only those of this service.
+pub(in crate::storage) async fn list(
+    shared: &Shared,
+    service: Option<&str>,
+) -> (Vec<FoundSnapshot>, Vec<String>) {
+    let (mut found, mut warnings) = (Vec::new(), Vec::new());
+    for name in names(shared) {
+        let slot = name
+            .rsplit('/')
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches(ASIDE);
+        if service
+            .is_some_and(|service| slot.rsplit_once('.').map(|parts| parts.0) != Some(service))
+        {
+            continue;
+        }
+        let listed = async {
+            Restic(shared, &shared.copies_on(shared.me(), &name)?)
+                .list()
+                .await
+        };
+        let listed = listed.await.unwrap_or_else(|failure| {
+            warnings.push(format!(
+                "can't read {}: {}",
+                shared.copies_folder().join(&name).display(),
+                failure.reason
+            ));
+            Vec::new()
+        });
+        found.extend(listed.into_iter().filter(|one| !is_draft(one)).map(|one| {
+            FoundSnapshot {
+                name: format!("{name}/{}", one.short_id),
+                slot: slot.to_owned(),
+                volumes: one
+                    .paths
+                    .iter()
+                    .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()))
+                    .collect(),
+                taken_at: one.time,
+                is_set_aside: name.ends_with(ASIDE),
+            }
+        }));
+    }
+    (found, warnings)
+}
+
+fn is_draft(snapshot: &Listed) -> bool {
+    snapshot.tags.iter().any(|tag| tag == DRAFT)
+}
+
+/// The ids of the snapshots that are no longer needed. `needed`: those that the cluster may have recorded. They stay
+/// whatever their times are, because clocks may be wrong.
+fn outdated(listed: &[Listed], needed: &[String]) -> Vec<String> {
+    let (mut days, mut newest) = (BTreeSet::new(), 0..NEWEST);
+    let outdated = listed.iter().rev().filter(|one| {
+        let is_kept = !is_draft(one) && {
+            let is_last_of_day = days.len() < DAYS && days.insert(one.time.get(..10));
+            newest.next().is_some() || is_last_of_day
+        };
+        !is_kept && !needed.contains(&one.short_id)
+    });
+    outdated.map(|one| one.short_id.clone()).collect()
+}
+
+/// Deletes the old snapshots of a repository, if it has many or if `is_full`.
+pub(in crate::storage) async fn tidy(
+    shared: &Shared,
+    name: &str,
+    needed: &[String],
+    is_full: bool,
+) -> Result<(), CopyFailure> {
+    if name.ends_with(ASIDE) || (kept(shared, name)?.ids.len() <= SNAPSHOTS_MAX && !is_full) {
+        return Ok(());
+    }
+    let repository = shared.copies_on(shared.me(), name)?;
+    let restic = Restic(shared, &repository);
+    match outdated(&restic.list().await?, needed).as_slice() {
+        [] => Ok(()),
+        ids => restic.forget(ids).await,
+    }
+}
+
+/// Deletes a snapshot. With the last one, its repository is deleted.
+pub(in crate::storage) async fn remove(shared: &Shared, snapshot: &str) -> Result<(), CopyFailure> {
+    let (name, id) = repository::split(snapshot)?;
+    let repository = shared.copies_on(shared.me(), name)?;
+    let restic = Restic(shared, &repository);
+    let listed = restic.list().await?;
+    if listed
+        .iter()
+        .any(|one| !is_draft(one) && one.short_id != id)
+    {
+        return restic.forget(&[id.to_owned()]).await;
+    }
+    let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
+    let removed = files::blocking(move || fs::remove_dir_all(path)).await;
+    removed
+        .map_err(|error| CopyFailure::lasting(format!("can't delete repository {name}: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_snapshots_stay_and_the_last_of_each_day_and_those_that_are_needed() {
+        let listed = ["01a", "01b", "01c", "02a", "02b", "02c", "02d", "02e"].map(|id| Listed {
+            short_id: id.to_owned(),
+            time: format!("2026-01-{id}"),
+            tags: (id == "02e")
+                .then(|| DRAFT.to_owned())
+                .into_iter()
+                .collect(),
+            ..Listed::default()
+        });
+        assert_eq!(
+            outdated(&listed, &["01a".to_owned()]),
+            ["02e", "02a", "01b"]
+        );
+    }
+}

@@ -1,0 +1,164 @@
+//! Snapshots of volumes, with restic: the copies on other nodes, and their restores.
+//!
+//! A keeper has one repository for each slot, below `copies/` in its data directory. restic on the slot's home reaches it
+//! through the cluster's connections (`restic.rs`, `rest.rs`). The peer says when to copy and to restore
+//! (`scheduler/src/peer/running/copying/`).
+
+mod btrfs;
+pub(super) mod capturing;
+pub(super) mod keeping;
+mod keys;
+pub(super) mod repository;
+mod rest;
+pub(super) mod restic;
+pub(super) mod restoring;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use shoal_membership::NodeId;
+use shoal_net::{RecvStream, SendStream};
+use shoal_scheduler::{
+    spec::Copies,
+    volume::{CopyFailure, SavedVolume, SnapshotJob, SnapshotResult, SnapshotWork},
+};
+
+use self::{
+    capturing::{Care, Subject},
+    keeping::Kept,
+    repository::Folder,
+    restic::{Restic, Run},
+};
+use super::{
+    Shared,
+    files::SPARE_BYTES,
+    locked,
+    wire::{self, Request},
+};
+
+/// Does a job of the peer.
+pub(super) async fn work(shared: &Shared, job: &SnapshotJob) -> SnapshotResult {
+    match &job.work {
+        SnapshotWork::Take {
+            keeper,
+            previous,
+            settings,
+        } => take(shared, job, *keeper, previous.as_deref(), settings).await,
+        SnapshotWork::Restore { keeper, snapshot } => {
+            fetch_copy(shared, *keeper, snapshot, &job.volumes).await?;
+            restoring::place(shared, &job.slot, &job.volumes).await
+        }
+        SnapshotWork::SetAside => {
+            restoring::set_aside(shared, &job.slot, &job.volumes, false).await
+        }
+    }
+}
+
+/// Restores a snapshot of a keeper into a partial copy on this machine.
+pub(super) async fn fetch_copy(
+    shared: &Shared,
+    keeper: NodeId,
+    snapshot: &str,
+    volumes: &[SavedVolume],
+) -> Result<(), CopyFailure> {
+    let (name, id) = repository::split(snapshot)?;
+    restoring::fetch(shared, &shared.copies_on(keeper, name)?, id, volumes).await
+}
+
+/// The passwords of all keys for copies, by their ids.
+pub(super) fn passwords(shared: &Shared) -> Result<BTreeMap<String, String>, CopyFailure> {
+    let view = shared.view.borrow().clone();
+    let passwords =
+        keys::keys(&view).map(|(id, _)| shared.password(&id).map(|password| (id, password)));
+    passwords.collect()
+}
+
+async fn take(
+    shared: &Shared,
+    job: &SnapshotJob,
+    keeper: NodeId,
+    previous: Option<&str>,
+    settings: &Copies,
+) -> SnapshotResult {
+    let name = format!("{}/{}", shared.current_key().await?, job.slot);
+    let names: Vec<String> = job
+        .volumes
+        .iter()
+        .map(|one| one.volume.name.clone())
+        .collect();
+    let subject = Subject::reserve(shared, &names).await?;
+    let kept: Kept = wire::ask(
+        shared,
+        keeper,
+        &Request::Kept {
+            repository: name.clone(),
+        },
+    )
+    .await?;
+    let previous = previous.and_then(|snapshot| repository::split(snapshot).ok());
+    let previous = previous
+        .map(|(_, id)| id.to_owned())
+        .filter(|id| kept.ids.contains(id));
+    let (now, place) = (subject.fingerprint().await?, (job.slot.clone(), keeper));
+    let last = locked(&shared.stored).get(&place).cloned();
+    if last.is_some_and(|(id, then)| Some(id) == previous && then.is_same_as(&now)) {
+        return Ok(None);
+    }
+    // Compression may make the files fit, but a disk that fills up would harm the keeper's own tasks.
+    if !kept.exists && kept.free_bytes < now.bytes.saturating_add(SPARE_BYTES) {
+        let (free, needed) = (
+            kept.free_bytes >> 20,
+            (now.bytes + SPARE_BYTES).div_ceil(1 << 20),
+        );
+        return Err(CopyFailure::lasting(format!(
+            "it has {free} MiB free on its disk, but needs {needed} MiB"
+        )));
+    }
+    let repository = shared.copies_on(keeper, &name)?;
+    let restic = Restic(shared, &repository);
+    if !kept.exists {
+        restic.run(Run::of(["init"])).await?;
+    }
+    let captured = subject
+        .capture(
+            restic,
+            &Care::of(Some(settings.clone()), Duration::ZERO),
+            &[],
+        )
+        .await;
+    drop(subject);
+    let needed = previous
+        .into_iter()
+        .chain(captured.iter().map(|(id, _)| id.clone()));
+    let is_full = kept.free_bytes < 4 * SPARE_BYTES;
+    let request = Request::Tidy {
+        repository: name.clone(),
+        needed: needed.collect(),
+        is_full,
+    };
+    if let Err(failure) = wire::ask::<()>(shared, keeper, &request).await
+        && !failure.is_interruption
+    {
+        tracing::warn!(slot = %job.slot, keeper = %shared.name_of(keeper), error = %failure.reason, "can't delete the old snapshots of a slot");
+    }
+    let (id, fingerprint) = captured?;
+    let snapshot = format!("{name}/{id}");
+    locked(&shared.stored).insert(place, (id, fingerprint));
+    Ok(Some(snapshot))
+}
+
+/// Serves a repository of this machine to restic on another node.
+pub(super) async fn serve(
+    shared: &Shared,
+    folder: &Folder,
+    authorization: &str,
+    send: &mut SendStream,
+    recv: &mut RecvStream,
+) {
+    let path = folder.path(&shared.copies_folder());
+    wire::answer(send, &path.clone().map(drop)).await;
+    // Connections of users go first. This fails only if the stream has ended.
+    let _ = send.set_priority(-1);
+    if let Ok(path) = path {
+        rest::serve(tokio::io::join(recv, send), &path, authorization).await;
+    }
+}

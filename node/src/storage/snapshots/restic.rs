@@ -1,0 +1,382 @@
+//! Runs restic, and connects it to a repository on another node.
+//!
+//! restic reaches such a repository through a port of the loopback interface. Every local user can connect to that port,
+//! so each run has a random password.
+
+use std::{
+    io,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
+
+use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use serde::Deserialize;
+use shoal_membership::NodeId;
+use shoal_scheduler::{view::harmless, volume::CopyFailure};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional, join},
+    net::{TcpListener, TcpStream},
+    process::{ChildStderr, Command},
+    time::sleep,
+};
+
+use super::repository::{Folder, ID_LENGTH, Location, Repository};
+use crate::{
+    entropy,
+    storage::{
+        Shared,
+        wire::{Call, Request},
+    },
+};
+
+/// Runs restic with a lower priority than the agent and the tasks.
+const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 19 restic "$@""#;
+/// First mounts each volume below the folder `$0`, under its name. The mounts follow no symbolic link. Otherwise, a
+/// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
+const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"
+while [ "$1" != -- ]; do mkdir "./$1"; mount --no-mtab --bind -o ro,nodev,nosymfollow "$2" "./$1"; shift 2; done; shift; set +e"#;
+/// A shell's exit status if a program is missing.
+const MISSING: i32 = 127;
+/// restic's exit status if a snapshot lacks files that it could not read.
+const INCOMPLETE: i32 = 3;
+const OUTPUT_BYTES_MAX: u64 = 256 << 20;
+const CONNECTIONS_MAX: usize = 12;
+
+/// One run of restic.
+#[derive(Clone, Default)]
+pub(in crate::storage) struct Run<'a> {
+    pub(in crate::storage) arguments: Vec<String>,
+    /// The volumes that restic sees in its current folder, each with its name and the folder with its files.
+    pub(in crate::storage) volumes: &'a [(String, PathBuf)],
+    pub(in crate::storage) input: &'a [u8],
+    /// Whether tasks may remove files while restic reads them.
+    pub(in crate::storage) has_writers: bool,
+}
+
+impl Run<'_> {
+    pub(in crate::storage) fn of<T: ToString>(arguments: impl IntoIterator<Item = T>) -> Self {
+        let arguments = arguments.into_iter().map(|one| one.to_string());
+        Self {
+            arguments: arguments.collect(),
+            ..Self::default()
+        }
+    }
+}
+
+/// A snapshot, as restic lists it.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(in crate::storage) struct Listed {
+    pub(in crate::storage) short_id: String,
+    /// In the format of RFC 3339.
+    pub(in crate::storage) time: String,
+    pub(in crate::storage) paths: Vec<String>,
+    pub(in crate::storage) tags: Vec<String>,
+}
+
+impl Listed {
+    /// The value of a tag of the form `name=value`.
+    pub(in crate::storage) fn tag(&self, name: &str) -> Option<&str> {
+        self.tags
+            .iter()
+            .find_map(|tag| tag.strip_prefix(name)?.strip_prefix('='))
+    }
+}
+
+/// restic with one repository.
+#[derive(Clone, Copy)]
+pub(in crate::storage) struct Restic<'a>(
+    pub(in crate::storage) &'a Shared,
+    pub(in crate::storage) &'a Repository,
+);
+
+impl Restic<'_> {
+    /// Creates the repository, unless it exists.
+    pub(in crate::storage) async fn create(self) -> Result<(), CopyFailure> {
+        match self.run(Run::of(["cat", "config", "--no-lock"])).await {
+            Err(failure) if failure.reason.starts_with(NO_REPOSITORY) => {
+                self.run(Run::of(["init"])).await.map(drop)
+            }
+            other => other.map(drop),
+        }
+    }
+
+    /// The snapshots, the oldest first.
+    pub(in crate::storage) async fn list(self) -> Result<Vec<Listed>, CopyFailure> {
+        let output = self
+            .run(Run::of(["snapshots", "--json", "--no-lock"]))
+            .await?;
+        let listed: Option<Vec<Listed>> =
+            serde_json::from_slice(&output).map_err(|_| unreadable())?;
+        let mut listed = listed.unwrap_or_default();
+        listed.sort_by_cached_key(|one| one.time.parse::<jiff::Timestamp>().ok());
+        Ok(listed)
+    }
+
+    /// Makes a snapshot. Returns its id.
+    pub(in crate::storage) async fn back_up(self, mut run: Run<'_>) -> Result<String, CopyFailure> {
+        // With one name for all machines, restic finds the last snapshot even after a move.
+        let first = ["backup", "--json", "--quiet", "--host", "shoal"].map(str::to_owned);
+        run.arguments.splice(..0, first);
+        run.arguments
+            .extend(run.volumes.iter().map(|(name, _)| name.clone()));
+        let output = self.run(run).await?;
+        let mut lines = output.rsplit(|byte| *byte == b'\n');
+        let id = lines.find_map(|line| {
+            let line: serde_json::Value = serde_json::from_slice(line).ok()?;
+            Some(line["snapshot_id"].as_str()?.get(..ID_LENGTH)?.to_owned())
+        });
+        id.ok_or_else(unreadable)
+    }
+
+    /// Deletes snapshots, and frees their space.
+    pub(in crate::storage) async fn forget(self, ids: &[String]) -> Result<(), CopyFailure> {
+        let ids = ids.iter().map(String::as_str);
+        self.run(Run::of(
+            ["forget", "--prune", "--quiet"].into_iter().chain(ids),
+        ))
+        .await
+        .map(drop)
+    }
+
+    /// Runs restic, and returns its output.
+    pub(in crate::storage) async fn run(self, run: Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+        match self.run_once(&run).await {
+            // A run that was killed leaves its lock. restic removes only those whose process is gone.
+            Err(failure) if failure.reason.contains("is already locked") => {
+                self.run_once(&Run::of(["unlock"])).await?;
+                self.run_once(&run).await.map_err(|failure| CopyFailure {
+                    is_interruption: true,
+                    ..failure
+                })
+            }
+            other => other,
+        }
+    }
+
+    async fn run_once(self, run: &Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+        let shared = self.0;
+        let (node, folder) = match &self.1.location {
+            Location::Remote(address) => return self.run_at(address, run).await,
+            Location::OnNode { node, folder } => (
+                node.parse().map_err(|_| {
+                    CopyFailure::lasting("the id of a node is not valid".to_owned())
+                })?,
+                folder,
+            ),
+        };
+        if node == shared.me() {
+            let path = folder.path(&shared.copies_folder())?;
+            return self.run_at(&format!("local:{}", path.display()), run).await;
+        }
+        let listening = async {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            let login = format!("shoal:{}", hex::encode(entropy::bytes::<16>()?));
+            let address = format!("rest:http://{login}@{}/", listener.local_addr()?);
+            Ok((listener, format!("Basic {}", BASE64.encode(login)), address))
+        };
+        let (listener, authorization, address) = listening
+            .await
+            .map_err(|error| self.can_not_start(&error))?;
+        tokio::select! {
+            biased;
+            // restic would try again for minutes.
+            failure = forward(shared, &listener, node, folder, &authorization) => Err(failure),
+            output = self.run_at(&address, run) => output,
+        }
+    }
+
+    fn can_not_start(self, error: &io::Error) -> CopyFailure {
+        CopyFailure::lasting(format!("{} can't run restic: {error}", self.0.own_name()))
+    }
+
+    fn command(self, address: &str, run: &Run<'_>) -> io::Result<Command> {
+        let mut command = Command::new(if run.volumes.is_empty() {
+            "sh"
+        } else {
+            "unshare"
+        });
+        if run.volumes.is_empty() {
+            command.args(["-c", PLAIN, "restic"]);
+        } else {
+            let folder = self.0.data_dir.join("volumes");
+            std::fs::create_dir_all(&folder)?;
+            command
+                .args(["--mount", "sh", "-c", &format!("{WITH_VOLUMES}\n{PLAIN}")])
+                .arg(folder);
+            command
+                .args(
+                    run.volumes
+                        .iter()
+                        .flat_map(|(name, path)| [Path::new(name), path]),
+                )
+                .arg("--");
+        }
+        command
+            .args(&run.arguments)
+            .arg("--cleanup-cache")
+            .envs(&self.1.variables);
+        command
+            .env("RESTIC_REPOSITORY", address)
+            .env("RESTIC_PASSWORD", &self.1.password);
+        command
+            .env("RESTIC_CACHE_DIR", self.0.data_dir.join("restic-cache"))
+            .env("LC_ALL", "C");
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
+        Ok(command)
+    }
+
+    async fn run_at(self, address: &str, run: &Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+        let started = self
+            .command(address, run)
+            .and_then(|mut command| command.spawn());
+        let mut child = started.map_err(|error| self.can_not_start(&error))?;
+        let pipes = child
+            .stdin
+            .take()
+            .zip(child.stdout.take())
+            .zip(child.stderr.take());
+        let ((mut input, output), errors) = pipes.ok_or_else(unreadable)?;
+        let writing = async move {
+            // If restic ends early, its errors say why.
+            let _ = input.write_all(run.input).await;
+            Ok(())
+        };
+        let reading = async {
+            let (mut bytes, mut limited) = (Vec::new(), output.take(OUTPUT_BYTES_MAX));
+            limited
+                .read_to_end(&mut bytes)
+                .await
+                .map(|_| bytes)
+                .map_err(|_| unreadable())
+        };
+        let ((), output, errors) =
+            tokio::try_join!(writing, reading, first_errors(errors, run.has_writers))?;
+        let status = child
+            .wait()
+            .await
+            .map_err(|error| self.can_not_start(&error))?;
+        match status.code() {
+            Some(0) => Ok(output),
+            Some(INCOMPLETE) if run.has_writers && errors.is_empty() => Ok(output),
+            Some(MISSING) => Err(CopyFailure::lasting(format!(
+                "{} lacks restic. To install it there: sudo apt install restic",
+                self.0.own_name()
+            ))),
+            _ if errors.is_empty() => Err(CopyFailure::interruption(format!(
+                "restic has ended: {status}"
+            ))),
+            _ => Err(CopyFailure::lasting(explain(&errors))),
+        }
+    }
+}
+
+const NO_REPOSITORY: &str = "there is no restic repository";
+const NO_ROOM: &str = "the disk with the repository is full";
+
+fn unreadable() -> CopyFailure {
+    CopyFailure::lasting(
+        "the output of restic can't be read: version 0.14 or later is needed".to_owned(),
+    )
+}
+
+/// Reads restic's errors, and returns the first ones. Fails at once if a disk is full, because restic would try again for
+/// minutes. `has_writers`: files that have disappeared are no errors.
+async fn first_errors(errors: ChildStderr, has_writers: bool) -> Result<String, CopyFailure> {
+    let (mut lines, mut first) = (BufReader::new(errors).split(b'\n'), String::new());
+    while let Ok(Some(line)) = lines.next_segment().await {
+        let line = String::from_utf8_lossy(&line);
+        if line.contains("Insufficient Storage")
+            || (line.contains("Save(") && line.contains("no space left"))
+        {
+            return Err(CopyFailure::lasting(NO_ROOM.to_owned()));
+        }
+        // In JSON, restic gives only the number of the error: 2 is ENOENT, and 20 is ENOTDIR.
+        let is_gone = [
+            "\"Err\":2}",
+            "\"Err\":20}",
+            "no such file",
+            "source file could not be read",
+        ]
+        .iter()
+        .any(|words| line.contains(words));
+        let is_about_volume = line.contains("\"during\"") || line.contains("source file");
+        if first.len() < 2_000 && !(has_writers && is_gone && is_about_volume) {
+            first.push_str(line.trim());
+            first.push(' ');
+        }
+    }
+    Ok(first.trim().to_owned())
+}
+
+/// Turns restic's errors into one sentence.
+fn explain(errors: &str) -> String {
+    let has = |words: &[&str]| words.iter().any(|one| errors.contains(one));
+    let words = errors
+        .split_once("Fatal: ")
+        .map_or(errors, |(_, fatal)| fatal);
+    let words = harmless(&words.chars().take(250).collect::<String>());
+    let is_absent = has(&[
+        "no such file",
+        "does not exist",
+        "NoSuchKey",
+        "NoSuchBucket",
+    ]);
+    match errors {
+        _ if has(&["wrong password"]) => "the password of the repository is wrong".to_owned(),
+        _ if is_absent && has(&["Is there a repository"]) => {
+            format!("{NO_REPOSITORY} at this place")
+        }
+        _ if has(&["no space left"]) => "a disk is full".to_owned(),
+        _ if has(&[
+            "ciphertext verification failed",
+            "invalid data returned",
+            "not found in index",
+            "not found in repository",
+            "does not match",
+        ]) =>
+        {
+            format!("the repository is damaged: examine it with restic check ({words})")
+        }
+        _ => format!("restic: {words}"),
+    }
+}
+
+/// Carries restic's connections to a node. Returns when the node can't be reached.
+async fn forward(
+    shared: &Shared,
+    listener: &TcpListener,
+    to: NodeId,
+    folder: &Folder,
+    authorization: &str,
+) -> CopyFailure {
+    let carry = async |mut connection: TcpStream| {
+        let request = Request::Rest {
+            folder: folder.clone(),
+            authorization: authorization.to_owned(),
+        };
+        let mut call = Call::open(shared, to, &request).await?;
+        call.answer::<()>().await?;
+        let _ = connection.set_nodelay(true);
+        // restic opens another connection if this one breaks.
+        let _ = copy_bidirectional(&mut connection, &mut join(call.recv, call.send)).await;
+        Ok(())
+    };
+    let mut carried = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
+                Ok((connection, _)) => carried.push(carry(connection)),
+                Err(_) => sleep(Duration::from_millis(100)).await,
+            },
+            Some(ended) = carried.next() => if let Err(failure) = ended { return failure },
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Finds the copies of a slot's data, and makes the writes that record a restore.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use shoal_membership::NodeId;
+
+use super::{group::Group, ownership, slot_for_people, with_home};
+use crate::{
+    order::OrderError,
+    payload::{VolumeHome, json},
+    peer::{
+        knowledge::{Clock, Desired, desired::catalog::name_of_slot},
+        orders::draft::Draft,
+        outbox::write_requests::Takeover,
+    },
+    reconcile::SlotKey,
+    registry::{Key, kind},
+    spec::{Copies, ServiceSpec},
+    volume::{self, CopyRecord, CopyTopic, Restore, SnapshotJob, SnapshotWork},
+};
+
+/// A time of the wall clock, as the registry has it.
+pub(in crate::peer) fn millis(wall: Duration) -> u64 {
+    u64::try_from(wall.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The slots whose volumes have copies, each with the node that has its data. If several slots write to the same
+/// volumes, only the first is listed.
+pub(in crate::peer) fn copied_groups(desired: &Desired) -> Vec<(SlotKey, Group, Copies)> {
+    let catalog = &desired.catalog;
+    let mut found: Vec<(SlotKey, Group, Copies)> = Vec::new();
+    for (slot, _) in catalog.homes() {
+        let service = catalog.services().get(&slot.0);
+        if let Some(settings) = service.and_then(|one| one.spec.copies())
+            && !found
+                .iter()
+                .any(|(_, group, _)| group.slots.contains(&slot))
+            && let Ok(group) = Group::of(desired, &slot)
+        {
+            found.push((slot, group, settings));
+        }
+    }
+    found
+}
+
+/// Identifies the data of a slot: see [`MovedVolume`](crate::volume::MovedVolume).
+pub(in crate::peer) fn first_used_at(desired: &Desired, slot: &SlotKey) -> u64 {
+    let home = desired.catalog.home(slot);
+    let first = home.and_then(|home| ownership::first_use(desired, slot.1, home));
+    first.unwrap_or(0)
+}
+
+/// The copies of the data that a slot has now, the newest first, each with its keeper.
+pub(in crate::peer) fn copies_of<'a>(
+    desired: &'a Desired,
+    slot: &SlotKey,
+) -> Vec<(NodeId, &'a CopyRecord)> {
+    let (catalog, data) = (&desired.catalog, first_used_at(desired, slot));
+    let kept = catalog
+        .copies()
+        .of(&catalog.data_slot(slot), CopyTopic::Kept);
+    let kept =
+        kept.filter(|(node, one)| one.first_used_at == data && catalog.member(node).is_some());
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_by_key(|(_, record)| Reverse(record.age_key()));
+    kept
+}
+
+/// The job that does some work with the volumes to which the tasks of a group write.
+pub(in crate::peer) fn job(
+    desired: &Desired,
+    slot: &SlotKey,
+    group: &Group,
+    work: SnapshotWork,
+) -> SnapshotJob {
+    let mut volumes = BTreeMap::new();
+    for (service, slot) in &group.slots {
+        let service = desired.catalog.services().get(service);
+        let saved = service.map(|one| volume::saved_volumes(&one.spec, *slot, ""));
+        for mut saved in saved.into_iter().flatten() {
+            if let Some(volume) = group.volumes.get(&saved.volume.name) {
+                saved.volume = volume.clone();
+                volumes.entry(volume.name.clone()).or_insert(saved);
+            }
+        }
+    }
+    SnapshotJob {
+        slot: slot_for_people(desired, slot),
+        volumes: volumes.into_values().collect(),
+        work,
+    }
+}
+
+/// The writes that make this node the home of restored volumes. Homes that have changed since the restore began are
+/// left out.
+pub(in crate::peer::orders) fn takeover(
+    desired: &Desired,
+    Takeover {
+        homes,
+        from,
+        volumes,
+        restore,
+    }: &Takeover,
+) -> Vec<(Key, Option<Vec<u8>>)> {
+    let homes = homes.iter().filter(|_| desired.may_endorse());
+    let writes = homes.filter_map(|slot| {
+        let home = desired.catalog.home(slot);
+        let home = home.filter(|home| home.node == from.to_string())?;
+        let is_restored = |source: &str| {
+            let name = volume::name_on_engine(source, &home.service, &slot.1.to_string(), "");
+            volumes.contains(&name)
+        };
+        // The epoch stays, so that the old home never claims the slot back.
+        let home = VolumeHome {
+            node: desired.me().to_string(),
+            first_used_at: ownership::first_use(desired, slot.1, home),
+            restore: Some(restore.clone()),
+            ..home.only(is_restored)?
+        };
+        Some((
+            Key::system(kind::VOLUME_HOME, name_of_slot(slot)),
+            json(&home),
+        ))
+    });
+    writes.collect()
+}
+
+/// Records that a user has restored volumes of a slot on a node. `volumes`: their names on the engine. `taken_at`: the
+/// wall time of the snapshot.
+pub(in crate::peer::orders) fn draft_restored(
+    desired: &Desired,
+    clock: &Clock,
+    slot: SlotKey,
+    node: NodeId,
+    (volumes, taken_at): (&[String], Duration),
+) -> Result<Draft, OrderError> {
+    let former = desired.catalog.home(&slot);
+    let service = desired.catalog.services().get(&slot.0);
+    let epoch = former.map_or(0, |home| home.epoch);
+    let home = service.and_then(|one| volume::home_of(slot.1, &one.spec, node, epoch));
+    let home = home.and_then(|home| {
+        let name =
+            |source: &str| volume::name_on_engine(source, &home.service, &slot.1.to_string(), "");
+        home.only(|source| volumes.contains(&name(source)))
+    });
+    let home = home.ok_or_else(|| OrderError::NotFound {
+        kind: "local volume of",
+        id: slot_for_people(desired, &slot),
+    })?;
+    let restore = Restore {
+        generation: former.map_or(0, VolumeHome::generation).saturating_add(1),
+        taken_at: millis(taken_at),
+        restored_at: millis(clock.now.wall),
+    };
+    let home = VolumeHome {
+        restore: Some(restore),
+        ..home.keeping(former)
+    };
+    let mut writes = ownership::taken_from_removed(desired, slot.1, &home);
+    writes.extend(with_home(desired, &desired.catalog.data_slot(&slot), &home));
+    Ok(Draft {
+        writes,
+        id: name_of_slot(&slot),
+        ..Draft::default()
+    })
+}
+
+/// Removes the records of a snapshot, before a user deletes it. The newest copy of a slot stays while it gets copies.
+pub(in crate::peer::orders) fn draft_forgetting(
+    desired: &Desired,
+    snapshot: &str,
+) -> Result<Draft, OrderError> {
+    for (slot, ..) in copied_groups(desired) {
+        let copies = copies_of(desired, &slot);
+        if copies
+            .first()
+            .is_some_and(|(_, one)| one.snapshot == snapshot)
+        {
+            let (id, slot) = (volume::short_id(snapshot), slot_for_people(desired, &slot));
+            return Err(OrderError::Volume(format!(
+                "snapshot {id} is the newest copy of {slot}. Remove the service or its setting `copies` first"
+            )));
+        }
+    }
+    let records = desired.catalog.copies().all();
+    let records = records.filter(|(_, record)| record.snapshot == snapshot);
+    Ok(Draft {
+        writes: records.map(|(key, _)| (key, None)).collect(),
+        ..Draft::default()
+    })
+}
+
+/// Checks that all nodes know the settings of a service's volumes.
+pub(in crate::peer::orders) fn check_versions(
+    desired: &Desired,
+    spec: &ServiceSpec,
+) -> Result<(), OrderError> {
+    let mut mounts = spec.container().mounts.iter();
+    let has_settings = mounts.any(|mount| mount.is_shared() || mount.copies().is_some());
+    // A new member tells its facts a moment after it has joined.
+    let mut facts = desired.catalog.roster().values().map(|node| &node.facts);
+    match facts.find(|facts| has_settings && !facts.has_copies && !facts.hostname.is_empty()) {
+        Some(old) => Err(OrderError::Unsupported(format!(
+            "shared volumes and copies need a newer version of Shoal on all nodes: upgrade {} first",
+            old.hostname
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Warns if a service's volumes get fewer copies than the user may think. `before`: the spec that it has now.
+pub(in crate::peer::orders) fn warning(
+    desired: &Desired,
+    spec: &ServiceSpec,
+    before: Option<&ServiceSpec>,
+) -> Option<String> {
+    let (name, others) = (&spec.name, desired.promoted().count().saturating_sub(1));
+    let Some(copies) = spec.copies() else {
+        let is_shared = spec.container().mounts.iter().any(|one| one.is_shared());
+        return before.and_then(ServiceSpec::copies).filter(|_| !is_shared).map(|_| {
+            format!(
+                "the volumes of service {name} get no more copies. If that is not intended: the docker client drops \
+                 x-shoal, so use the label shoal.copies, or shoal stack deploy"
+            )
+        });
+    };
+    if copies.restore_after.is_some() && others == 1 {
+        return Some(format!(
+            "with two managers, the volumes of service {name} can't always be restored automatically, and its tasks may \
+             stop while the other machine is down. Add a third manager, or set restore_after: never"
+        ));
+    }
+    (others < copies.count).then(|| {
+        format!(
+            "service {name} asks for {} copies of its volumes, but the cluster has only {others} other managers to keep \
+             them",
+            copies.count
+        )
+    })
+}

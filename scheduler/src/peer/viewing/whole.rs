@@ -1,0 +1,79 @@
+//! Puts the view of the whole cluster together.
+
+use crate::{
+    peer::{
+        Knowledge, knowledge::desired::catalog::cluster_key, members::tokens::Tokens,
+        planning::clients,
+    },
+    registry::Entry,
+    spec::FileKind,
+    view::{ClusterView, NodeView},
+};
+
+/// The whole cluster, as this node sees it.
+pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterView {
+    let pending = super::pending_slots(known);
+    let pending_since = known.placing.note_pending(&known.clock, &pending);
+    let mut tasks = super::task_views(known);
+    clients::choose_clients(known, tasks.values_mut());
+    let roster = known.desired.catalog.roster();
+    let services = known.desired.catalog.services();
+    let mut apart = known.all_apart();
+    let desired = &known.desired;
+    let mut placed = clients::placed_on_demoted(desired, &known.placing, &tasks);
+    let mut ports = known.desired.catalog.ports();
+    let tokens = tokens.views(desired, &known.clock);
+    let mut ports_of = |id| ports.remove(id).unwrap_or_default();
+    let mut view = ClusterView {
+        cluster: known.desired.registry.cluster(),
+        created_at: roster
+            .values()
+            .map(|node| known.clock.shown(node.admitted_at))
+            .min()
+            .unwrap_or_default(),
+        this_node: known.me(),
+        nodes: roster
+            .iter()
+            .chain(known.desired.catalog.evicted())
+            .map(|(id, node)| {
+                let view = NodeView {
+                    apart_from: apart.remove(id).unwrap_or_default(),
+                    placed: placed.remove(id).unwrap_or_default(),
+                    ..super::node_view(known, id, node)
+                };
+                (*id, view)
+            })
+            .collect(),
+        services: services
+            .iter()
+            .map(|(id, one)| {
+                (
+                    *id,
+                    super::service_view(&known.placing, &known.clock, one, ports_of(id)),
+                )
+            })
+            .collect(),
+        networks: super::network_views(&known.desired, &known.clock),
+        secrets: super::file_views(&known.desired, &known.clock, FileKind::Secret),
+        configs: super::file_views(&known.desired, &known.clock, FileKind::Config),
+        tasks,
+        pending,
+        pending_since,
+        homes: Default::default(),
+        copies: Vec::new(),
+        spec: known.desired.catalog.cluster_spec().clone(),
+        spec_version: known
+            .desired
+            .registry
+            .entry(&cluster_key())
+            .map_or(0, Entry::version),
+        held_back: super::held_back(&known.desired, &known.clock),
+        partitions: known.contact.partitions.reports(),
+        desired_root: known.desired.registry.digests().root(),
+        warnings: super::warnings(&known.desired, &known.clock, &tokens),
+        tokens,
+    };
+    super::addresses::fill_in(&known.desired, &mut view);
+    super::copies::fill_in(known, &mut view);
+    view
+}

@@ -1,0 +1,64 @@
+//! The copies of a slot's volumes, and its last restore.
+
+use std::time::Duration;
+
+use shoal_membership::NodeId;
+
+use super::utc;
+use crate::task::{ServiceId, Slot};
+
+/// What protects the data of a slot. Only slots that get copies or were restored have such a view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CopiesView {
+    /// The service of the slot.
+    pub service: ServiceId,
+    /// The slot.
+    pub slot: Slot,
+    /// The node that has the data.
+    pub home: Option<NodeId>,
+    /// The copies, the newest first.
+    pub kept: Vec<SnapshotView>,
+    /// The data that nodes had when a restore replaced it.
+    pub set_aside: Vec<SnapshotView>,
+    /// What keeps nodes from making or restoring copies, for users.
+    pub troubles: Vec<String>,
+    /// The last restore.
+    pub restore: Option<RestoreView>,
+}
+
+/// A snapshot on a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SnapshotView {
+    /// The node that keeps it.
+    pub node: NodeId,
+    /// Its id for users.
+    pub id: String,
+    /// When it was taken (wall time since 1970).
+    pub taken_at: Duration,
+}
+
+/// A restore of a slot's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestoreView {
+    /// When the restored snapshot was taken (wall time since 1970).
+    pub taken_at: Duration,
+    /// When it was restored (wall time since 1970).
+    pub restored_at: Duration,
+}
+
+impl RestoreView {
+    /// Says how old the restored data is.
+    #[must_use]
+    pub fn words(&self) -> String {
+        let seconds = self.restored_at.saturating_sub(self.taken_at).as_secs();
+        let age = match seconds {
+            0..120 => format!("{seconds} s"),
+            120..7_200 => format!("{} min", seconds / 60),
+            _ => format!("{} h", seconds / 3_600),
+        };
+        format!(
+            "data restored, {age} old (snapshot of {})",
+            utc(self.taken_at)
+        )
+    }
+}

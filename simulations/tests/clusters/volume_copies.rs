@@ -1,0 +1,222 @@
+//! Volumes with copies on other machines, which are restored when their machine is gone.
+
+mod random;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use shoal_membership::Profile;
+use shoal_scheduler::{order::Order, task::TaskId, view::CopiesView};
+use shoal_sim::World;
+
+use crate::{
+    ordering::ordered,
+    volume_moves::{DB, SECOND, places, update, view},
+};
+
+const RESTORE_AFTER: Duration = Duration::from_secs(20);
+
+/// The spec of a service that writes to the volume `data`. `changed`: other settings of the volume.
+fn spec(name: &str, changed: &[(&str, &str)]) -> Value {
+    let mut labels =
+        json!({"shoal.copies": "2", "shoal.every": "10s", "shoal.restore_after": "20s"});
+    for (name, value) in changed {
+        labels[format!("shoal.{name}")] = json!(value);
+    }
+    let mut spec = crate::volume_moves::spec(name, &[]);
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] = json!({"Labels": labels});
+    spec
+}
+
+/// A cluster in which these services run on the first machine, with the same volume, which has its copies.
+fn with(services: &[&str], changed: &[(&str, &str)], machines: usize, seed: u64) -> World {
+    let mut world = World::cluster(machines, Profile::Lan, seed);
+    world.runtime.copy = SECOND / 10..=SECOND * 2;
+    for name in services {
+        let mut spec = spec(name, changed);
+        spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.hostname==n1"]);
+        let spec_json = spec.to_string();
+        ordered(&mut world, 0, Order::CreateService { spec_json });
+        until(&mut world, SECOND * 60, |world| world.runs_exactly(name, 1));
+    }
+    for name in services {
+        let order = update(&mut world, 0, &spec(name, changed));
+        ordered(&mut world, 0, order);
+    }
+    pass(&mut world, SECOND * 60);
+    assert_eq!(places(&world), [0]);
+    world
+}
+
+/// Lets time pass until a condition holds, and checks after each event that only one machine writes to the volume.
+fn until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool) -> bool {
+    let end = world.now() + limit;
+    while !holds(world) {
+        if world.next_event(end).is_none() {
+            return false;
+        }
+        let machines = world.machines.iter();
+        let writing = machines.filter(|machine| {
+            let mut running = machine.tasks.values().filter(|task| task.is_running);
+            running.any(|task| task.spec.copies().is_some())
+        });
+        assert!(writing.count() <= 1, "two writers at {:?}", world.now());
+    }
+    true
+}
+
+fn pass(world: &mut World, time: Duration) {
+    until(world, time, |_| false);
+}
+
+fn writes(world: &World, machine: usize) -> Vec<TaskId> {
+    let contents = world.machines[machine].contents.get("data");
+    contents.map(|one| one.writes.clone()).unwrap_or_default()
+}
+
+fn copies(world: &mut World, machine: usize) -> CopiesView {
+    view(world, machine).copies[0].clone()
+}
+
+/// Waits until `db` runs on another machine than the first. Returns that machine.
+fn restored(world: &mut World, limit: Duration) -> usize {
+    let has_left = |world: &World| places(world).iter().any(|at| *at != 0);
+    assert!(
+        until(world, limit, has_left),
+        "{:?}",
+        view(world, 1).pending
+    );
+    places(world)[0]
+}
+
+#[test]
+fn the_newest_copy_is_restored_after_the_machine_has_been_gone_for_long_enough() {
+    let mut world = with(&[DB], &[], 4, 1);
+    assert_eq!(copies(&mut world, 3).kept.len(), 2);
+    let (before, at) = (writes(&world, 0), world.now());
+    world.cut_power(0);
+    pass(&mut world, SECOND * 10);
+    let reason = view(&mut world, 1).pending[0].reason.clone();
+    assert!(reason.contains("after 20s, the copy of"), "{reason}");
+    let new = restored(&mut world, SECOND * 30);
+    assert!(world.now() - at > RESTORE_AFTER);
+    assert!(writes(&world, new).starts_with(&before));
+    pass(&mut world, SECOND * 30);
+    let copies = copies(&mut world, 1);
+    assert!(copies.restore.is_some() && copies.troubles.is_empty());
+    assert!(
+        copies
+            .kept
+            .iter()
+            .all(|copy| Some(copy.node) != copies.home)
+    );
+}
+
+#[test]
+fn a_machine_that_was_cut_off_stops_writing_and_later_reports_its_newer_data() {
+    let mut world = with(&[DB, "backup"], &[], 3, 2);
+    world.links.partition(&[0], &[1, 2]);
+    let new = restored(&mut world, SECOND * 60);
+    let newer = writes(&world, 0);
+    assert!(!writes(&world, new).starts_with(&newer));
+    world.links.mend();
+    pass(&mut world, SECOND * 60);
+    assert_eq!(places(&world), [new]);
+    assert_eq!(world.running_tasks("backup")[0].0, new);
+    let id = copies(&mut world, new)
+        .set_aside
+        .first()
+        .map(|one| one.id.clone());
+    let warnings = view(&mut world, new).warnings.join("\n");
+    assert!(
+        warnings.contains("What n1 had may be newer"),
+        "{id:?} {warnings}"
+    );
+    let mut snapshots = world.machines[0].snapshots.values();
+    assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
+}
+
+#[test]
+fn the_small_side_of_a_partition_restores_nothing() {
+    let mut world = with(&[DB], &[], 3, 3);
+    let task = world.running_tasks(DB);
+    world.links.partition(&[2], &[0, 1]);
+    pass(&mut world, SECOND * 120);
+    assert_eq!(world.running_tasks(DB), task);
+    assert_eq!(writes(&world, 2), []);
+    let troubles = copies(&mut world, 1).troubles;
+    assert!(troubles[0].starts_with("1 of 2 copies"), "{troubles:?}");
+}
+
+#[test]
+fn without_automatic_restores_a_task_goes_on_while_its_machine_is_cut_off() {
+    let mut world = with(&[DB], &[("restore_after", "never")], 3, 4);
+    let task = world.running_tasks(DB);
+    world.links.partition(&[0], &[1, 2]);
+    pass(&mut world, SECOND * 120);
+    assert_eq!(world.running_tasks(DB), task);
+    let reason = view(&mut world, 1).pending[0].reason.clone();
+    assert!(reason.contains("shoal snapshot restore n"), "{reason}");
+}
+
+#[test]
+fn after_the_removal_of_its_machine_a_slot_gets_its_copy_and_never_an_empty_volume() {
+    let mut world = with(&[DB], &[("restore_after", "1h")], 4, 5);
+    let (before, node) = (writes(&world, 0), world.machines[0].id());
+    world.cut_power(0);
+    ordered(&mut world, 1, Order::RemoveNode { node, force: true });
+    let new = restored(&mut world, SECOND * 60);
+    assert!(writes(&world, new).starts_with(&before));
+}
+
+#[test]
+fn if_a_machine_can_not_restore_a_copy_the_next_one_does() {
+    for damaged in [1, 2] {
+        let mut world = with(&[DB], &[], 3, 6);
+        world.machines[damaged].snapshots.clear();
+        world.cut_power(0);
+        let new = restored(&mut world, SECOND * 150);
+        assert!(writes(&world, new).starts_with(&writes(&world, 0)));
+    }
+}
+
+#[test]
+fn unchanged_volumes_get_no_new_snapshots_and_no_entries() {
+    let mut world = with(&[DB], &[], 3, 7);
+    let before = view(&mut world, 0).desired_root;
+    pass(&mut world, SECOND * 120);
+    assert_eq!(view(&mut world, 0).desired_root, before);
+}
+
+#[test]
+fn a_volume_that_becomes_shared_keeps_its_files_and_its_clients_need_no_lease() {
+    let mut world = with(&[DB], &[], 3, 8);
+    let before = writes(&world, 0);
+    for machine in 0..3 {
+        world.change_facts(machine, |facts| facts.runtimes.push("docker".into()));
+    }
+    pass(&mut world, SECOND * 5);
+    let mut shared = spec(DB, &[("shared", "true")]);
+    shared["Mode"]["Replicated"]["Replicas"] = json!(3);
+    shared["TaskTemplate"]["ContainerSpec"]["Image"] = json!("postgres:17");
+    let order = update(&mut world, 1, &shared);
+    let warnings = ordered(&mut world, 1, order).join("\n");
+    assert!(
+        warnings.contains("with the files that it has on n1"),
+        "{warnings}"
+    );
+    assert!(warnings.contains("looks like a database"), "{warnings}");
+    pass(&mut world, SECOND * 60);
+    assert!(
+        world.runs_exactly(DB, 3),
+        "{:?} {:?}",
+        places(&world),
+        view(&mut world, 1).pending
+    );
+    assert_eq!(world.running_tasks("data.shared")[0].0, 0);
+    assert!(writes(&world, 0).starts_with(&before));
+    world.cut_power(0);
+    pass(&mut world, SECOND * 60);
+    let new = world.running_tasks("data.shared")[0].0;
+    assert!(writes(&world, new).starts_with(&before));
+}

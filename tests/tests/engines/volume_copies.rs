@@ -1,0 +1,212 @@
+//! Copies and backups of a volume when things go wrong, and what restic itself reads from them.
+
+use std::{fs, process::Command, time::Duration};
+
+use shoal_tests::{LAB_IMAGE, Lab, Said, within};
+
+use super::{
+    ALL, Turn,
+    healing::remove_stack,
+    volume_moves::{DESCRIBE, FILL, inside, shoal},
+};
+
+const SOON: Duration = Duration::from_secs(120);
+const STACK: &str = r#"
+services:
+  db:
+    image: IMAGE
+    stop_signal: SIGKILL
+    volumes: ["data:/data"]
+    deploy: {placement: {constraints: [node.hostname==m1]}}
+volumes:
+  data:
+    x-shoal: {copies: 1, every: 10s, restore_after: never, SETTING}
+"#;
+
+fn deploy(lab: &Lab, name: &str, setting: &str) -> (usize, String) {
+    let text = STACK
+        .replace("IMAGE", LAB_IMAGE)
+        .replace("SETTING", setting);
+    let file = lab.file(&format!("{name}.yml"), &text);
+    shoal(
+        lab,
+        2,
+        &format!("stack deploy --wait -c {} {name}", file.display()),
+    )
+    .ok();
+    lab.wait_until_settled(&format!("{name}_db"), 1, &ALL, SOON)
+        .remove(0)
+}
+
+fn wait_for_state(lab: &Lab, volume: &str, words: &str) {
+    within(SOON, words, || {
+        let said = shoal(lab, 3, "volume ls");
+        let mut lines = said.checked()?.lines();
+        lines
+            .any(|line| line.starts_with(volume) && line.contains(words))
+            .then_some(())
+            .ok_or(said.out.clone())
+    });
+}
+
+/// Waits for a snapshot of a service. Returns its id, the number of its machine, and its repository.
+fn snapshot_of(lab: &Lab, service: &str) -> [String; 3] {
+    within(SOON, "a snapshot", || {
+        let said = shoal(
+            lab,
+            2,
+            &format!(
+                "snapshot ls {service} --format {{{{.ID}}}},{{{{.Node}}}},{{{{.Repository}}}}"
+            ),
+        );
+        let last = said
+            .checked()?
+            .lines()
+            .last()
+            .unwrap_or_default()
+            .replacen(",m", ",", 1);
+        let fields: Vec<String> = last.split(',').map(str::to_owned).collect();
+        fields.try_into().map_err(|_| said.out.clone())
+    })
+}
+
+#[test]
+fn a_snapshot_is_exact_and_no_failure_or_restore_loses_data() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
+    let task = deploy(lab, "kept", "before: 'cat /data/ready >/data/dump'");
+    wait_for_state(
+        lab,
+        "kept_data",
+        "the command before the snapshot has failed with status 1: cat: can't open",
+    );
+    // restic 0.14 fills the holes in files.
+    let describe = DESCRIBE.replace("du -k tree/holes;", "");
+    inside(lab, &task, &format!("{FILL}; echo rows >/data/ready"));
+    let files = inside(lab, &task, &describe);
+    let [id, keeper, repository] = snapshot_of(lab, "kept_db");
+    wait_for_state(lab, "kept_data", "in use");
+
+    // Plain restic reads the copy.
+    let folder = lab
+        .agent_folder(keeper.parse().expect("a number"))
+        .join("copies")
+        .join(&repository);
+    let mut restic = Command::new("restic");
+    restic
+        .args(["--no-cache", "dump", &id, "/kept_data/dump", "--repo"])
+        .arg(&folder);
+    let dumped = restic
+        .env("RESTIC_PASSWORD", shoal(lab, 3, "snapshot key").ok().trim())
+        .output();
+    assert_eq!(
+        Said::from(dumped.expect("restic starts")).ok().trim(),
+        "rows"
+    );
+
+    // A restore keeps what it replaces, and can be undone.
+    inside(
+        lab,
+        &task,
+        "rm -r /data/tree /data/ready; echo later >/data/new",
+    );
+    let said = shoal(lab, 3, &format!("snapshot restore {id}"));
+    let aside = said
+        .err
+        .split_once("kept as snapshot ")
+        .unwrap_or_else(|| panic!("{said:?}"))
+        .1[..8]
+        .to_owned();
+    let task = lab.wait_until_settled("kept_db", 1, &[1], SOON).remove(0);
+    assert_eq!(inside(lab, &task, &describe), files);
+    shoal(lab, 3, &format!("snapshot restore {aside}")).ok();
+    let task = lab.wait_until_settled("kept_db", 1, &[1], SOON).remove(0);
+    assert_eq!(inside(lab, &task, "cat /data/new").trim(), "later");
+
+    // A damaged snapshot changes nothing.
+    for folder in fs::read_dir(folder.join("data"))
+        .expect("the repository has data")
+        .flatten()
+    {
+        for file in fs::read_dir(folder.path()).expect("a folder").flatten() {
+            let length = file.metadata().expect("a file").len();
+            fs::write(
+                file.path(),
+                vec![0; length.try_into().expect("a small file")],
+            )
+            .expect("a file");
+        }
+    }
+    let refused = shoal(lab, 1, &format!("snapshot restore {id}"));
+    assert!(
+        refused.status == 1 && refused.err.contains("is damaged"),
+        "{refused:?}"
+    );
+    assert_eq!(lab.wait_until_settled("kept_db", 1, &[1], SOON), [task]);
+    remove_stack(lab, "kept");
+}
+
+#[test]
+fn on_btrfs_a_task_is_not_paused_for_its_snapshots_and_backups_are_scheduled() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
+    let (disk, place) = (lab.file("btrfs", ""), "/var/lib/docker/volumes/cow_data");
+    let script = format!(
+        "truncate -s 128M {0} && mkfs.btrfs -q {0} && mkdir {place} && mount {0} {place}",
+        disk.display()
+    );
+    lab.run(&["run", "1", "sh", "-c", &script]).ok();
+    let task = deploy(lab, "cow", "limit: 10m");
+    snapshot_of(lab, "cow_db");
+
+    let (right, wrong) = (lab.file("right", "right"), lab.file("wrong", "wrong"));
+    let repository = right.with_file_name("scheduled");
+    let options = |password: &std::path::Path| {
+        format!("-p {} -r {}", password.display(), repository.display())
+    };
+    shoal(
+        lab,
+        2,
+        &format!("backup schedule --every 1h {}", options(&right)),
+    )
+    .ok();
+    within(SOON, "the first backup", || {
+        let said = shoal(lab, 3, "backup schedule");
+        said.out
+            .contains("The last backup is")
+            .then_some(())
+            .ok_or(format!("{said:?}"))
+    });
+    let refused = shoal(
+        lab,
+        2,
+        &format!("backup schedule --every 1h {}", options(&wrong)),
+    );
+    assert!(
+        refused
+            .err
+            .contains("the password of the repository is wrong"),
+        "{refused:?}"
+    );
+    shoal(lab, 3, "backup schedule --off").ok();
+
+    let filter = format!("container={}", task.1);
+    let events = lab.engine(
+        1,
+        &[
+            "events", "--since", "10m", "--until", "0s", "--filter", &filter,
+        ],
+    );
+    assert!(
+        events.ok().contains("start") && !events.ok().contains("pause"),
+        "{events:?}"
+    );
+    remove_stack(lab, "cow");
+    within(SOON, "no snapshot of btrfs is left", || {
+        let said = lab.run(&["run", "1", "ls", "-A", place]);
+        (said.checked()?.trim() == "_data")
+            .then_some(())
+            .ok_or(said.out.clone())
+    });
+    lab.run(&["run", "1", "umount", "--lazy", place]).ok();
+}
