@@ -15,7 +15,6 @@ use crate::{
     spec::{FileSpec, NetworkSpec},
     task::{FileId, NetworkId, ServiceId},
     update::UpdateKind,
-    volume::Restore,
 };
 
 /// The payload of a new entry. This can't fail, since all payloads are plain data with string keys.
@@ -269,6 +268,18 @@ pub struct VolumeMove {
     /// The maximum rate while the tasks still run, in bytes per second. 0: no limit.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub rate_max: u64,
+}
+
+/// The last restore of a slot's data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Restore {
+    /// Grows with each restore. If nodes have recorded different homes, the one with the highest generation counts.
+    pub generation: u64,
+    /// When the restored snapshot was taken, in milliseconds since 1970.
+    pub taken_at: u64,
+    /// When it was restored, in milliseconds since 1970.
+    pub restored_at: u64,
 }
 
 impl VolumeHome {

@@ -13,8 +13,8 @@ mod writers;
 use std::collections::BTreeSet;
 
 pub use copies::{
-    CopyRecord, CopyTopic, KEY_LABEL, Restore, SCHEDULE_LABEL, SavedVolume, SnapshotJob,
-    SnapshotResult, SnapshotWork, saved_volumes, short_id,
+    CopyRecord, CopyTopic, KEY_LABEL, SCHEDULE_LABEL, SavedVolume, SnapshotJob, SnapshotResult,
+    SnapshotWork, saved_volumes, short_id,
 };
 pub use moves::{CopyFailure, CopyNews, KnownMove, MOVING, MovedVolume};
 use shoal_membership::NodeId;

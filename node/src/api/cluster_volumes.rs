@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use shoal_scheduler::{
     order::{Order, OrderError},
     spec::{Mount, ServiceSpec},
-    view::{ClusterView, ServiceView},
+    view::ClusterView,
 };
 
 use super::{
@@ -26,19 +26,13 @@ use super::{
     query::{Id, Parameters},
     version::ApiVersion,
     volume_list,
-    volumes::name_on_engine,
+    volume_names::{name_on_engine, server_of},
 };
 use crate::{runtime::docker::MOUNT_LABEL, storage::Job};
 
 /// How often the removal of a shared volume is tried while its server stops, and the pause in between.
 const ATTEMPTS: usize = 30;
 const PAUSE: Duration = Duration::from_millis(500);
-
-/// The service that serves a shared volume.
-pub(super) fn server_of<'a>(view: &'a ClusterView, volume: &str) -> Option<&'a ServiceView> {
-    let mut services = view.services.values();
-    services.find(|one| one.spec.served_volume() == Some(volume))
-}
 
 /// A volume of the cluster, as Docker's `Volume`. `known`: one of its places, if it has any.
 fn object(view: &ClusterView, name: &str, known: &Value) -> Value {

@@ -15,7 +15,7 @@ use shoal_scheduler::{
     view::ClusterView,
 };
 
-use super::{attachments::network_of, cluster_volumes::server_of};
+use super::{attachments::network_of, volume_names::server_of};
 
 type Fields = BTreeMap<String, Box<RawValue>>;
 

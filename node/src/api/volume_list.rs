@@ -17,7 +17,7 @@ use super::{
     error::ApiError,
     handle::{Handle, Question},
     orders::ask,
-    volumes::{may_be_named, name_on_engine},
+    volume_names::{may_be_named, name_on_engine},
 };
 use crate::storage::FoundVolume;
 

@@ -20,7 +20,7 @@ mod own_binary;
 mod private_folder;
 mod proc_table;
 pub mod process;
-pub(crate) mod shared;
+pub(crate) mod sharing;
 pub mod template;
 mod wish;
 

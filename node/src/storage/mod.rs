@@ -8,10 +8,13 @@
 //! an exact copy gets the real name. A move never replaces data, except for a copy that an earlier move has left.
 
 mod backups;
+mod care;
 mod carrier;
+mod doing_jobs;
 mod files;
 mod jobs;
 mod receiving;
+mod repository;
 mod rsync;
 mod sending;
 mod serving;
@@ -32,6 +35,7 @@ pub(crate) use backups::{
 };
 pub use carrier::dispatch;
 pub(crate) use jobs::Job;
+pub(crate) use repository::{Folder, Location, Repository};
 use shoal_membership::NodeId;
 use shoal_net::{Endpoint, RecvStream, SendStream, StreamHeader};
 use shoal_scheduler::{
@@ -40,10 +44,7 @@ use shoal_scheduler::{
     view::ClusterView,
     volume::{CopyFailure, CopyNews, MovedVolume, SnapshotJob},
 };
-pub(crate) use snapshots::{
-    keeping::FoundSnapshot,
-    repository::{Folder, Location, Repository},
-};
+pub(crate) use snapshots::keeping::FoundSnapshot;
 pub(crate) use survey::{Estimate, FoundVolume};
 use tokio::{
     runtime::Handle,

@@ -1,6 +1,6 @@
 //! Carries the bytes of shared volumes between their mounts and their servers, and removes mounts that are over.
 //!
-//! `runtime/shared/` has the processes on both ends. They keep their sessions if a connection of this module breaks.
+//! `runtime/sharing/` has the processes on both ends. They keep their sessions if a connection of this module breaks.
 
 use std::{
     fs::{self, OpenOptions},
@@ -27,7 +27,7 @@ use super::{
     Shared,
     wire::{self, Call, Request},
 };
-use crate::runtime::shared::{mount::Mounts, server};
+use crate::runtime::sharing::{mount::Mounts, server};
 
 /// How often the mounts are checked, if there are any.
 const CHECK_EVERY: Duration = Duration::from_secs(3);

@@ -16,11 +16,10 @@ use shoal_scheduler::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{
-    Job, Shared,
-    snapshots::{
-        capturing::Care,
-        repository::{Folder, Repository},
-    },
+    Shared,
+    care::Care,
+    jobs::Job,
+    repository::{Folder, Repository},
 };
 
 /// First byte of the header of a stream about volumes.

@@ -13,6 +13,7 @@ mod file;
 mod image;
 mod json;
 mod labels;
+mod mount;
 mod network;
 mod node;
 mod placement;
@@ -31,12 +32,12 @@ pub use cluster::{ClusterSpec, Orchestration, UnusedSettings};
 pub use constraint::{BadConstraint, Constraint};
 pub(crate) use constraint::{ConstraintKey, label_name};
 pub use container::{
-    BindOptions, ConfigFile, ContainerSpec, DriverConfig, FileReference, FileTarget, Healthcheck,
-    Mount, MountType, SecretFile, TmpfsOptions, Ulimit, VolumeOptions,
+    ConfigFile, ContainerSpec, FileReference, FileTarget, Healthcheck, SecretFile, Ulimit,
 };
 pub use endpoint::{EndpointSpec, PortConfig, Protocol, PublishMode};
 pub use file::{FileKind, FileSpec};
 pub use image::{BadImage, check_image};
+pub use mount::{BindOptions, DriverConfig, Mount, MountType, TmpfsOptions, VolumeOptions};
 pub use network::{Ipam, IpamConfig, NetworkSpec, PREDEFINED_NETWORKS};
 pub use node::{Availability, NodeSpec};
 pub use placement::{Placement, Platform, Preference, SpreadOver};

@@ -154,13 +154,19 @@ impl Mount {
             (Some(copies), true) if copies.before.is_some() => {
                 "a shared volume can't have a command before its snapshots"
             }
-            _ if crate::volume::name_on_engine(&self.source, "", "", "{{").contains("{{") => {
+            _ if is_of_one_task_or_node(&self.source) => {
                 "a volume with copies can't have a name that depends on the node or the task"
             }
             _ => return Ok(()),
         };
         Err(wrong.to_owned())
     }
+}
+
+/// Whether the name of a volume has another template than those for the service and the slot.
+fn is_of_one_task_or_node(name: &str) -> bool {
+    let name = name.replace(' ', "").replace("{{.Service.Name}}", "");
+    name.replace("{{.Task.Slot}}", "").contains("{{")
 }
 
 impl ServiceSpec {

@@ -51,7 +51,7 @@ pub struct CopyRecord {
     pub taken_at: u64,
     /// Identifies the data: see [`MovedVolume`].
     pub first_used_at: u64,
-    /// The [generation](Restore::generation) of the data.
+    /// The [generation](crate::payload::Restore::generation) of the data.
     pub generation: u64,
     /// Grows with each round of snapshots of the slot.
     pub number: u64,
@@ -66,18 +66,6 @@ impl CopyRecord {
     pub(crate) const fn age_key(&self) -> (u64, u64) {
         (self.generation, self.number)
     }
-}
-
-/// The last restore of a slot's data.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Restore {
-    /// Grows with each restore. If nodes have recorded different homes, the one with the highest generation counts.
-    pub generation: u64,
-    /// When the restored snapshot was taken, in milliseconds since 1970.
-    pub taken_at: u64,
-    /// When it was restored, in milliseconds since 1970.
-    pub restored_at: u64,
 }
 
 /// The id of a snapshot that users see. `snapshot`: the driver's name for it.

@@ -6,7 +6,6 @@ use shoal_tests::{LAB_IMAGE, Lab, page, within};
 
 use super::{
     ALL, Turn,
-    healing::remove_stack,
     volume_moves::{self, check_rows, inside, shoal},
 };
 
@@ -183,8 +182,12 @@ fn a_site_survives_a_move_the_loss_of_a_machine_and_the_loss_of_all_machines() {
     });
     check_picture(lab, &ALL);
     restore_in_a_new_cluster(lab, first);
-    remove_stack(lab, "wp");
+    lab.docker(1, &["stack", "rm", "wp"]).ok();
     lab.docker(lost, &["volume", "rm", "wp_uploads"]).ok();
+    lab.wait_until_settled("wp_uploads.shared", 0, &ALL, SOON);
+    for service in ["wp_db", "wp_web"] {
+        lab.wait_until_settled(service, 0, &ALL, SOON);
+    }
 }
 
 fn first_row(lab: &Lab, (machine, container): &(usize, String)) -> Result<usize, String> {

@@ -83,20 +83,9 @@ pub(super) fn between(
     for (action, service, attributes) in super::copies::between(before, after, since) {
         happened.add("service", action, service.to_string(), &attributes);
     }
-    files(
-        "secret",
-        &before.secrets,
-        &after.secrets,
-        since,
-        &mut happened,
-    );
-    files(
-        "config",
-        &before.configs,
-        &after.configs,
-        since,
-        &mut happened,
-    );
+    let out = &mut happened;
+    files("secret", &before.secrets, &after.secrets, since, out);
+    files("config", &before.configs, &after.configs, since, out);
     happened.events
 }
 

@@ -1,5 +1,6 @@
 //! `shoal backup`: backups of the whole cluster in a restic repository.
 
+mod objects;
 mod repository;
 mod restore;
 mod schedule;

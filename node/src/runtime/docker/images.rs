@@ -7,7 +7,8 @@ use bollard::{
     BollardRequest, Docker, auth::DockerCredentials, models::ImageInspect,
     query_parameters::CreateImageOptionsBuilder,
 };
-use futures_util::StreamExt;
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt};
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{credentials::Credentials, error::EngineError};
@@ -66,7 +67,7 @@ impl Images {
         // Another task may have pulled the image while this one waited.
         let is_missing = inspect(docker, image).await?.is_none();
         if is_missing && image == ServiceSpec::SERVER_IMAGE {
-            let imported = super::shared_volumes::import_server_image(docker).await;
+            let imported = import_server_image(docker).await;
             imported.map_err(|error| {
                 NoImage::Refused(format!(
                     "can't create the image for shared volumes: {}",
@@ -105,6 +106,18 @@ async fn inspect(docker: &Docker, image: &str) -> Result<Option<ImageInspect>, N
             ))),
         },
     }
+}
+
+/// Creates the empty image for servers.
+async fn import_server_image(docker: &Docker) -> Result<(), bollard::errors::Error> {
+    let options = CreateImageOptionsBuilder::default()
+        .from_src("-")
+        .repo(ServiceSpec::SERVER_IMAGE)
+        .build();
+    // A tar archive without files.
+    let archive = bollard::body_full(Bytes::from(vec![0; 1_024]));
+    let answers = docker.create_image(Some(options), Some(archive), None);
+    answers.try_collect::<Vec<_>>().await.map(drop)
 }
 
 async fn pull(

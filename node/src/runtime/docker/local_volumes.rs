@@ -18,7 +18,7 @@ use super::{
     labels,
     other_containers::{name_of, only_reads},
 };
-use crate::runtime::shared::{mount::Mounts, server};
+use crate::runtime::sharing::{mount::Mounts, server};
 
 /// A volume whose data is in a folder of the engine.
 #[derive(Clone, Debug)]

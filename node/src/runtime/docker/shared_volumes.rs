@@ -2,19 +2,13 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use bollard::{
-    Docker,
-    models::{self, MountVolumeOptions, MountVolumeOptionsDriverConfig},
-    query_parameters::CreateImageOptionsBuilder,
-};
-use bytes::Bytes;
-use futures_util::TryStreamExt;
+use bollard::models::{self, MountVolumeOptions, MountVolumeOptionsDriverConfig};
 use shoal_scheduler::spec::ServiceSpec;
 use tokio::time::{sleep, timeout};
 
 use super::{config::Container, creating::NoContainer, watcher::Watcher};
 use crate::runtime::{
-    shared::{mount::Mounts, server},
+    sharing::{mount::Mounts, server},
     wish::Wish,
 };
 
@@ -22,18 +16,6 @@ use crate::runtime::{
 const WAIT_MAX: Duration = Duration::from_secs(90);
 /// The label of the engine's volumes that lead to a mount. Its value is the name of the shared volume.
 pub(crate) const MOUNT_LABEL: &str = "shoal.mount-of";
-
-/// Creates the empty image for servers.
-pub(super) async fn import_server_image(docker: &Docker) -> Result<(), bollard::errors::Error> {
-    let options = CreateImageOptionsBuilder::default()
-        .from_src("-")
-        .repo(ServiceSpec::SERVER_IMAGE)
-        .build();
-    // A tar archive without files.
-    let archive = bollard::body_full(Bytes::from(vec![0; 1_024]));
-    let answers = docker.create_image(Some(options), Some(archive), None);
-    answers.try_collect::<Vec<_>>().await.map(drop)
-}
 
 impl Watcher {
     /// Completes a container that serves a shared volume, or that uses any. Waits until these are available.

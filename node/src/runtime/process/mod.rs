@@ -92,7 +92,7 @@ pub fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCod
     if subcommand != SUBCOMMAND {
         // A mount that ends together with the agent is better than none.
         let outlive = || drop(cgroup::outlive_agent());
-        return super::shared::dispatch(subcommand.to_str()?, arguments, outlive);
+        return super::sharing::dispatch(subcommand.to_str()?, arguments, outlive);
     }
     Some(shim_main(Path::new(&arguments.next()?)))
 }

@@ -20,9 +20,10 @@ use crate::{
     entropy,
     storage::{
         Shared,
+        care::Care,
+        repository::Repository,
         snapshots::{
-            capturing::{Care, DRAFT, Subject},
-            repository::Repository,
+            capturing::{DRAFT, Subject},
             restic::{Restic, Run},
         },
         wire::{self, Request},

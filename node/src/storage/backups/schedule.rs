@@ -16,10 +16,8 @@ use super::{TAG, creating};
 use crate::{
     storage::{
         Shared,
-        snapshots::{
-            repository::{Location, Repository},
-            restic::{Listed, Restic},
-        },
+        repository::{Location, Repository},
+        snapshots::restic::{Listed, Restic},
     },
     wall_time,
 };

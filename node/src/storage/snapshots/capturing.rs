@@ -5,8 +5,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
-use serde::{Deserialize, Serialize};
-use shoal_scheduler::{spec::Copies, view::harmless, volume::CopyFailure};
+use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
 use super::{
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     runtime::docker::Paused,
+    storage::care::Care,
     storage::{
         Shared,
         files::{self, Fingerprint},
@@ -26,26 +26,6 @@ use crate::{
 pub(in crate::storage) const DRAFT: &str = "draft";
 /// Time limit for the command before a snapshot.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
-
-/// How a snapshot becomes consistent: see [`Copies`].
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Care {
-    before: Option<String>,
-    pause_max: Duration,
-    rate_max: u64,
-}
-
-impl Care {
-    /// `pause_max`: the limit for volumes without settings.
-    pub(in crate::storage) fn of(settings: Option<Copies>, pause_max: Duration) -> Self {
-        Self {
-            pause_max: settings.as_ref().map_or(pause_max, |one| one.pause_max),
-            rate_max: settings.as_ref().map_or(0, |one| one.rate_max),
-            before: settings.and_then(|one| one.before),
-        }
-    }
-}
 
 /// Volumes of this machine that are reserved for a snapshot. Two snapshots at a time would end each other's pauses.
 pub(in crate::storage) struct Subject<'a> {

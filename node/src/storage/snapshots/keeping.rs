@@ -7,10 +7,12 @@ use shoal_scheduler::volume::CopyFailure;
 
 use super::{
     capturing::DRAFT,
-    repository::{self, ASIDE, Folder},
     restic::{Listed, Restic},
 };
-use crate::storage::{Shared, files};
+use crate::storage::{
+    Shared, files,
+    repository::{self, ASIDE, Folder},
+};
 
 /// This many of the newest snapshots are kept, and the last one of this many days.
 const NEWEST: usize = 3;

@@ -12,7 +12,7 @@ use shoal_scheduler::{
 };
 use tokio::time::timeout;
 
-use super::repository::{Folder, ID_LENGTH, Location, Repository};
+use crate::storage::repository::{Folder, ID_LENGTH, Location, Repository};
 use crate::{entropy, storage::Shared, vault};
 
 const CREATION_TIME_MAX: Duration = Duration::from_secs(20);

@@ -8,7 +8,6 @@ mod btrfs;
 pub(super) mod capturing;
 pub(super) mod keeping;
 mod keys;
-pub(super) mod repository;
 mod rest;
 pub(super) mod restic;
 pub(super) mod restoring;
@@ -23,15 +22,16 @@ use shoal_scheduler::{
 };
 
 use self::{
-    capturing::{Care, Subject},
+    capturing::Subject,
     keeping::Kept,
-    repository::Folder,
     restic::{Restic, Run},
 };
 use super::{
     Shared,
+    care::Care,
     files::SPARE_BYTES,
     locked,
+    repository::{self, Folder},
     wire::{self, Request},
 };
 

@@ -23,8 +23,8 @@ use sha2::{Digest, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_util::io::ReaderStream;
 
-use super::repository::entries;
 use crate::storage::files::{self, SPARE_BYTES};
+use crate::storage::repository::entries;
 
 const KINDS: [&str; 5] = ["data", "index", "keys", "locks", "snapshots"];
 const VERSION_2: &str = "application/vnd.x.restic.rest.v2";

@@ -23,7 +23,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::repository::{Folder, ID_LENGTH, Location, Repository};
+use crate::storage::repository::{Folder, ID_LENGTH, Location, Repository};
 use crate::{
     entropy,
     storage::{
@@ -319,9 +319,10 @@ async fn first_errors(errors: ChildStderr, has_writers: bool) -> Result<String, 
 /// Turns restic's errors into one sentence.
 fn explain(errors: &str) -> String {
     let has = |words: &[&str]| words.iter().any(|one| errors.contains(one));
-    let words = errors
-        .split_once("Fatal: ")
-        .map_or(errors, |(_, fatal)| fatal);
+    // If files can't be restored, the last error only counts the others.
+    let is_count = has(&["There were "]);
+    let fatal = errors.split_once("Fatal: ").filter(|_| !is_count);
+    let words = fatal.map_or(errors, |(_, fatal)| fatal);
     let words = harmless(&words.chars().take(250).collect::<String>());
     let is_absent = has(&[
         "no such file",
@@ -335,13 +336,15 @@ fn explain(errors: &str) -> String {
             format!("{NO_REPOSITORY} at this place")
         }
         _ if has(&["no space left"]) => "a disk is full".to_owned(),
-        _ if has(&[
-            "ciphertext verification failed",
-            "invalid data returned",
-            "not found in index",
-            "not found in repository",
-            "does not match",
-        ]) =>
+        _ if is_count
+            || has(&[
+                "decrypting blob",
+                "ciphertext verification failed",
+                "invalid data returned",
+                "not found in index",
+                "not found in repository",
+                "does not match",
+            ]) =>
         {
             format!("the repository is damaged: examine it with restic check ({words})")
         }

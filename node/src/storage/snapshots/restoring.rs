@@ -7,17 +7,18 @@ use std::{collections::HashMap, fs, io};
 use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
 
 use super::{
-    capturing::{Care, Subject},
+    capturing::Subject,
     keeping,
-    repository::{self, ASIDE, Repository},
     restic::{Restic, Run},
 };
 use crate::{
     runtime::docker::{CopyMark, LocalVolume},
     storage::{
         Shared,
+        care::Care,
         files::{self, SPARE_BYTES},
         receiving::swap,
+        repository::{self, ASIDE, Repository},
         survey::PARTIAL_LABEL,
     },
 };

@@ -9,13 +9,13 @@ use shoal_membership::{NodeId, PublicKey};
 use super::Outbox;
 use crate::{
     order::{Order, OrderError, WriteConcern},
+    payload::Restore,
     peer::{
         Input, JoinDenied, Ticket,
         knowledge::{Desired, Nodes},
     },
     reconcile::SlotKey,
     registry::{Key, Signed},
-    volume::Restore,
 };
 
 /// The maximum number of requests that wait.

@@ -2,7 +2,6 @@
 //! changed entries are decoded again.
 
 use std::{
-    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -11,9 +10,11 @@ use std::{
 use imbl::OrdMap;
 use shoal_membership::NodeId;
 
+pub(crate) use super::homes::{name_of_slot, slot_of_name};
 use super::{
-    copies::{CopyRecords, payloads},
+    copies::CopyRecords,
     files::Files,
+    homes::read_home,
     service::{Service, read_service, service_of_finding},
 };
 use crate::{
@@ -366,19 +367,7 @@ impl Catalog {
         let Some(slot) = slot_of_name(&key.name) else {
             return;
         };
-        let own = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
-        let entries = registry.of_kind("system", kind::VOLUME_HOME);
-        let keys = entries.map(|(key, _, _)| key);
-        let mut keys: Vec<&Key> = keys
-            .filter(|key| slot_of_name(&key.name) == Some(slot))
-            .collect();
-        // A later restore has priority. Next, an entry by the home's own node has priority over an entry that managers
-        // wrote for that node.
-        keys.sort_by_key(|key| (**key == own, Reverse(*key)));
-        let homes = keys
-            .into_iter()
-            .flat_map(|key| payloads::<VolumeHome>(registry, key));
-        match homes.max_by_key(VolumeHome::generation) {
+        match read_home(registry, slot) {
             Some(home) => self.homes.insert(slot, home.after_move()),
             None => self.homes.remove(&slot),
         };
@@ -388,20 +377,4 @@ impl Catalog {
 /// The key of the entry with the cluster's settings.
 pub(crate) fn cluster_key() -> Key {
     Key::of(kind::CLUSTER, "cluster")
-}
-
-/// The name of the entries about a slot.
-pub(crate) fn name_of_slot(slot: &SlotKey) -> String {
-    format!("{}.{}", slot.0, slot.1)
-}
-
-/// The slot in the name of a `volume-home` entry.
-pub(crate) fn slot_of_name(name: &str) -> Option<SlotKey> {
-    let mut parts = name.split('.');
-    let (service, slot) = (parts.next()?, parts.next()?);
-    let slot = match slot.parse() {
-        Ok(number) => Slot::Number(number),
-        Err(_) => Slot::Node(slot.parse().ok()?),
-    };
-    Some((service.parse().ok()?, slot))
 }

@@ -10,6 +10,7 @@ mod authority;
 pub(in crate::peer) mod catalog;
 pub(crate) mod copies;
 pub(in crate::peer) mod files;
+mod homes;
 pub(in crate::peer) mod returning;
 pub(in crate::peer) mod service;
 mod subnets;

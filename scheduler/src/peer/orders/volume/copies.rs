@@ -7,7 +7,7 @@ use shoal_membership::NodeId;
 use super::{group::Group, ownership, slot_for_people, with_home};
 use crate::{
     order::OrderError,
-    payload::{VolumeHome, json},
+    payload::{Restore, VolumeHome, json},
     peer::{
         knowledge::{Clock, Desired, desired::catalog::name_of_slot},
         orders::draft::Draft,
@@ -16,7 +16,7 @@ use crate::{
     reconcile::SlotKey,
     registry::{Key, kind},
     spec::{Copies, ServiceSpec},
-    volume::{self, CopyRecord, CopyTopic, Restore, SnapshotJob, SnapshotWork},
+    volume::{self, CopyRecord, CopyTopic, SnapshotJob, SnapshotWork},
 };
 
 /// A time of the wall clock, as the registry has it.

@@ -9,6 +9,7 @@ use shoal_membership::NodeId;
 
 use super::{Jobs, record_set_aside, record_trouble};
 use crate::{
+    payload::Restore,
     peer::{
         Knowledge, Outbox, Ticket,
         knowledge::leased::lease_of,
@@ -19,7 +20,7 @@ use crate::{
     spec::Copies,
     task::ServiceId,
     view::NodeStatus,
-    volume::{CopyFailure, CopyRecord, Restore, SnapshotWork},
+    volume::{CopyFailure, CopyRecord, SnapshotWork},
 };
 
 /// Each node that could run the slot waits this much longer than the one before it. If one fails, the next tries.

@@ -1,0 +1,44 @@
+//! The entries that say which node has the volumes of a slot: their names, and which of several entries counts.
+
+use std::cmp::Reverse;
+
+use super::copies::payloads;
+use crate::{
+    payload::VolumeHome,
+    reconcile::SlotKey,
+    registry::{Key, Registry, kind},
+    task::Slot,
+};
+
+/// The home that is recorded under a slot.
+pub(super) fn read_home(registry: &Registry, slot: SlotKey) -> Option<VolumeHome> {
+    let own = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
+    let entries = registry.of_kind("system", kind::VOLUME_HOME);
+    let keys = entries.map(|(key, _, _)| key);
+    let mut keys: Vec<&Key> = keys
+        .filter(|key| slot_of_name(&key.name) == Some(slot))
+        .collect();
+    // A later restore has priority. Next, an entry by the home's own node has priority over an entry that managers
+    // wrote for that node.
+    keys.sort_by_key(|key| (**key == own, Reverse(*key)));
+    let homes = keys
+        .into_iter()
+        .flat_map(|key| payloads::<VolumeHome>(registry, key));
+    homes.max_by_key(VolumeHome::generation)
+}
+
+/// The name of the entries about a slot.
+pub(crate) fn name_of_slot(slot: &SlotKey) -> String {
+    format!("{}.{}", slot.0, slot.1)
+}
+
+/// The slot in the name of a `volume-home` entry.
+pub(crate) fn slot_of_name(name: &str) -> Option<SlotKey> {
+    let mut parts = name.split('.');
+    let (service, slot) = (parts.next()?, parts.next()?);
+    let slot = match slot.parse() {
+        Ok(number) => Slot::Number(number),
+        Err(_) => Slot::Node(slot.parse().ok()?),
+    };
+    Some((service.parse().ok()?, slot))
+}
