@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use shoal_scheduler::volume::{SavedVolume, short_id};
+use shoal_scheduler::{
+    spec::ServiceSpec,
+    volume::{SavedVolume, short_id},
+};
 
 use super::{
     error::CliError, format::words::harmless, json_fields::JsonFields, query::Target,
@@ -37,6 +40,8 @@ pub(super) struct Restore {
     pub(super) machine: Machine,
     /// The job that fetches them.
     pub(super) fetch: Job,
+    /// The id of the snapshot.
+    pub(super) id: String,
     /// When the snapshot was taken, in seconds since 1970.
     pub(super) taken_at: u64,
 }
@@ -99,7 +104,7 @@ pub(super) async fn service(session: &Session, name: &str) -> Result<Option<Valu
     Ok(found.filter(|service| service.text("/Spec/Name") == name))
 }
 
-/// Creates a service, or gives it a new spec. Returns the warnings.
+/// Creates a service, or gives it a new spec.
 async fn put(session: &Session, spec: &Value) -> Result<super::client::Written, CliError> {
     let target = match service(session, spec.text("/Name")).await? {
         Some(existing) => Target::update("/services", &existing, WriteArgs::default()),
@@ -157,6 +162,7 @@ async fn place(session: &mut Session, restore: &Restore) -> Result<(), CliError>
         .map(|(service, slot)| format!("{service}.{}", slot.unwrap_or(0)));
     let placing = Job::Place {
         slot: slot.unwrap_or_default(),
+        id: restore.id.clone(),
         volumes: restore.volumes.clone(),
     };
     let aside: Option<String> = job(session, Some(id), &placing).await?;
@@ -185,20 +191,56 @@ async fn place(session: &mut Session, restore: &Restore) -> Result<(), CliError>
     ))
 }
 
+/// The specs of the services that must not run while the volumes are put in place: the writers, and the services that only
+/// read the volumes. A service that exists keeps its spec while it is stopped, in case the restore fails.
+async fn users(
+    session: &Session,
+    restores: &[Restore],
+    specs: &[Value],
+) -> Result<Vec<Value>, CliError> {
+    let slots = restores.iter().flat_map(|restore| &restore.slots);
+    let writers: Vec<&String> = slots
+        .filter_map(|(service, slot)| slot.and(Some(service)))
+        .collect();
+    let names: Vec<&str> = restores.iter().flat_map(Restore::names).collect();
+    let existing: Vec<Value> = session.client.get("/services?all=true").await?;
+    let existing = existing.iter().map(|service| &service["Spec"]);
+    let new = specs
+        .iter()
+        .filter(|spec| existing.clone().all(|other| other["Name"] != spec["Name"]));
+    let is_writer = |spec: &Value| writers.iter().any(|name| spec["Name"] == **name);
+    let mut users: Vec<Value> = new.filter(|spec| is_writer(spec)).cloned().collect();
+    for json in existing {
+        let spec: ServiceSpec = serde_json::from_value(json.clone()).unwrap_or_default();
+        let mut mounts = spec.container().mounts.iter();
+        let read = mounts.find(|mount| {
+            mount.is_local_volume() && mount.read_only && names.contains(&mount.source.as_str())
+        });
+        if let Some(mount) = read.filter(|_| spec.mode.is_global()) {
+            let words = format!(
+                "the global service {} reads volume {}, and can't be stopped: remove it first",
+                spec.name, mount.source
+            );
+            return Err(CliError::failed(harmless(&words)));
+        }
+        users.extend(
+            (is_writer(json) || (read.is_some() && !spec.mode.is_job())).then(|| json.clone()),
+        );
+    }
+    Ok(users)
+}
+
+fn replicas(spec: &Value) -> u64 {
+    spec["Mode"]["Replicated"]["Replicas"].as_u64().unwrap_or(1)
+}
+
 /// Puts fetched volumes in place, and gives the services these specs, in this order.
 pub(super) async fn finish(
     session: &mut Session,
     restores: &[Restore],
     specs: &[Value],
 ) -> Result<(), CliError> {
-    let slots = restores.iter().flat_map(|restore| &restore.slots);
-    let writers: Vec<&String> = slots
-        .filter_map(|(service, slot)| slot.and(Some(service)))
-        .collect();
-    let stopped: Vec<&Value> = specs
-        .iter()
-        .filter(|spec| writers.iter().any(|name| spec["Name"] == **name))
-        .collect();
+    let stopped = users(session, restores, specs).await?;
     let placing = async {
         for spec in &stopped {
             stop(session, spec).await?;
@@ -214,16 +256,27 @@ pub(super) async fn finish(
     };
     // Don't start the services: some of them would have old data or none.
     placed.map_err(|error| {
-        let counts = stopped.iter().map(|spec| format!("{}={}", spec.text("/Name"), spec["Mode"]["Replicated"]["Replicas"].as_u64().unwrap_or(1)));
+        let counts = stopped.iter().map(|spec| format!("{}={}", spec.text("/Name"), replicas(spec)));
         let counts = harmless(&counts.collect::<Vec<_>>().join(" "));
         CliError::failed(format!("{error}\nServices may be stopped now. To start them as they are: shoal service scale {counts}"))
     })?;
-    super::error::each(specs, async |spec: &Value| {
-        session.out.note(&format!(
-            "Starting service {}",
-            harmless(spec.text("/Name"))
-        ))?;
+    let is_among =
+        |spec: &Value, specs: &[Value]| specs.iter().any(|other| other["Name"] == spec["Name"]);
+    let readers = stopped.iter().filter(|spec| !is_among(spec, specs));
+    let all: Vec<&Value> = specs.iter().chain(readers).collect();
+    super::error::each(&all, async |spec: &&Value| {
+        let name = harmless(spec.text("/Name"));
+        session.out.note(&match replicas(spec) {
+            0 => {
+                format!("Service {name} has no replicas. To start it: shoal service scale {name}=1")
+            }
+            _ => format!("Starting service {name}"),
+        })?;
         let written = put(session, spec).await?;
+        // Otherwise, a rollback would return to the spec without replicas.
+        if is_among(spec, &stopped) {
+            put(session, spec).await?;
+        }
         session.warn(&written)
     })
     .await

@@ -245,12 +245,26 @@ async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliErro
         ))));
     }
     let machines = restoring::machines(session).await?;
-    let machine = match &args.node {
-        Some(node) => restoring::chosen(&machines, node)?,
-        None => home
-            .and_then(|home| restoring::chosen(&machines, home).ok())
-            .unwrap_or(keeper),
+    let is_free = |machine: &&Machine| {
+        Some(machine.id.as_str()) == home || known.iter().all(|one| one["NodeID"] != machine.id)
     };
+    let machine = match &args.node {
+        Some(node) => Some(restoring::chosen(&machines, node)?).filter(is_free),
+        None => {
+            let free = machines.iter().filter(|one| one.is_ready).filter(is_free);
+            free.min_by_key(|one| {
+                (
+                    Some(one.id.as_str()) != home,
+                    !one.is_active,
+                    one.id != keeper.id,
+                )
+            })
+        }
+    };
+    let machine = machine.ok_or_else(|| {
+        let (names, place) = (harmless(&found.volumes.join(", ")), args.node.as_deref().unwrap_or("each manager that is up"));
+        CliError::failed(format!("{place} has another slot's data in a volume with the same name: {names}. Use another machine"))
+    })?;
     let fetch = Job::FetchCopy {
         keeper: keeper.id.clone(),
         snapshot: found.name.clone(),
@@ -261,6 +275,7 @@ async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliErro
         volumes,
         machine: machine.clone(),
         fetch,
+        id: args.snapshot,
         taken_at: seconds_of(found),
     }];
     restoring::fetch(session, &restores).await?;

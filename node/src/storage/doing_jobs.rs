@@ -31,8 +31,8 @@ impl Job {
                 snapshot,
                 volumes,
             } => json!(restoring::fetch(shared, &repository, &snapshot, &volumes).await?),
-            Self::Place { slot, volumes } => {
-                json!(restoring::place(shared, &slot, &volumes).await?)
+            Self::Place { slot, id, volumes } => {
+                json!(restoring::place(shared, &slot, &id, &volumes).await?)
             }
             Self::RemoveVolume { volume } => match shared.engine.remove_volume(&volume).await {
                 Err(refusal) if refusal.status != 404 => return Err(shared.engine_failure(refusal)),

@@ -14,6 +14,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use nix::{
+    fcntl::AT_FDCWD,
+    sys::{
+        stat::{UtimensatFlags, utimensat},
+        time::TimeSpec,
+    },
+};
+
 use crate::wall_time;
 
 /// This much space must stay free after a copy, in bytes. The agent and the engine need it.
@@ -175,6 +183,26 @@ impl Fingerprint {
     pub(super) fn is_same_as(&self, other: &Self) -> bool {
         self.hash.is_some() && self.hash == other.hash
     }
+}
+
+/// Gives a new ctime to each file that has changed since a time, so that restic reads the file again. A write through a
+/// memory map changes no time if its page is dirty already. So restic may have read such a file between two writes.
+pub(super) fn renew_changed(folder: &Path, since: Duration) -> io::Result<()> {
+    flush(folder)?;
+    walk(folder, |path, metadata, _| {
+        if metadata.is_file() && changed_at(metadata) >= since.saturating_sub(ROUNDING).as_secs() {
+            let (now, keep) = (&TimeSpec::UTIME_NOW, &TimeSpec::UTIME_OMIT);
+            // This sets only the time of the last access. It fails if the file is gone.
+            let _ = utimensat(
+                AT_FDCWD,
+                &folder.join(path),
+                now,
+                keep,
+                UtimensatFlags::NoFollowSymlink,
+            );
+        }
+        Ok(false)
+    })
 }
 
 /// The state of a folder just before a copy.

@@ -27,9 +27,11 @@ pub(crate) enum Job {
         snapshot: String,
         volumes: Vec<SavedVolume>,
     },
-    /// Give the fetched volumes their real names. Answer: the last snapshot with data of the slot that was replaced.
+    /// Give the volumes that were fetched from the snapshot with this id their real names. Answer: the snapshot with the
+    /// data that they replace, if any.
     Place {
         slot: String,
+        id: String,
         volumes: Vec<SavedVolume>,
     },
     /// Delete a volume.

@@ -15,6 +15,7 @@ mod files;
 mod jobs;
 mod receiving;
 mod repository;
+mod reservation;
 mod rsync;
 mod sending;
 mod serving;
@@ -54,7 +55,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{sending::Copied, serving::Turns, wire::Request};
 use crate::{
-    runtime::docker::{CopyMark, EngineClient, EngineRefusal, Paused},
+    runtime::docker::{CopyMark, EngineClient, EngineRefusal},
     vault::Vault,
 };
 
@@ -62,7 +63,7 @@ use crate::{
 /// is one.
 const SERVED_MAX: usize = 64;
 /// The maximum number of the peer's jobs with snapshots that run at a time. restic needs much memory.
-const SNAPSHOTS_MAX: usize = 2;
+const PARALLEL_SNAPSHOTS_MAX: usize = 2;
 
 /// What the storage needs from the agent.
 pub(crate) struct StorageSettings {
@@ -97,8 +98,12 @@ struct Shared {
     snapshots: Semaphore,
     /// For each slot and keeper: the id of the last snapshot, and the files that it has.
     stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
-    /// The volumes of which a snapshot is being made.
+    /// The volumes that a snapshot reads, and those that a restore fills.
     reserved: Mutex<BTreeSet<String>>,
+    /// The containers in which the command before a snapshot runs.
+    commanded: Arc<Mutex<BTreeSet<String>>>,
+    /// The slots whose last snapshot needed too long a pause.
+    long_pauses: Mutex<BTreeMap<String, snapshots::LongPause>>,
     creating_key: tokio::sync::Mutex<()>,
     turns: Turns,
 }
@@ -123,16 +128,18 @@ impl Storage {
             copies: Mutex::default(),
             copied: Mutex::default(),
             served: Mutex::default(),
-            snapshots: Semaphore::new(SNAPSHOTS_MAX),
+            snapshots: Semaphore::new(PARALLEL_SNAPSHOTS_MAX),
             stored: Mutex::default(),
             reserved: Mutex::default(),
+            commanded: Arc::default(),
+            long_pauses: Mutex::default(),
             creating_key: Default::default(),
             turns: Turns::default(),
         });
-        if let Some(socket) = shared.engine.socket() {
-            let (socket, notes) = (socket.to_owned(), shared.paused_folder());
-            tokio::task::spawn_blocking(move || Paused::resume_all(&socket, &notes));
-        }
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(snapshots::capturing::resume_tasks(shared.clone())),
+        );
         tokio::spawn(
             stop.clone()
                 .run_until_cancelled_owned(sharing::run(shared.clone())),
@@ -215,7 +222,7 @@ impl Storage {
                     service: volume.service,
                     first_used_at: volume.first_used_at,
                     sent_by: None,
- is_saved: false,
+                    is_saved: false,
                 };
                 let marked = match engine.volume(&volume.name).await {
                     Ok(Some(found)) => files::blocking(move || mark.put(&found.data)).await.map_err(|error| error.to_string()),
@@ -309,7 +316,7 @@ impl Shared {
         match is_manager {
             true => Ok(()),
             false => Err(CopyFailure::lasting(format!(
-                "{} takes volumes only from managers",
+                "{} accepts requests about volumes only from managers",
                 self.own_name()
             ))),
         }

@@ -51,7 +51,7 @@ pub(super) async fn serve(
     mut recv: RecvStream,
 ) {
     let (receiver, gone, send) = (Receiver { shared, from }, send.stopped(), &mut send);
-    // After its answer, the first request still has to clean up. The second would leave its lock in the repository.
+    // Never cancel `Place`, which cleans up after its answer, or `Tidy`, which would leave a lock of restic.
     let may_be_given_up = !matches!(request, Ok(Request::Place { .. } | Request::Tidy { .. }));
     let work = async {
         match request {

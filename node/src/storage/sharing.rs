@@ -2,13 +2,7 @@
 //!
 //! `runtime/sharing/` has the processes on both ends. They keep their sessions if a connection of this module breaks.
 
-use std::{
-    fs::{self, OpenOptions},
-    io,
-    os::{fd::AsRawFd, unix::fs::OpenOptionsExt},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fs, io, sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream};
@@ -18,7 +12,10 @@ use shoal_scheduler::{
     volume::CopyFailure,
 };
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, BufReader, copy_bidirectional_with_sizes, join},
+    io::{
+        AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional_with_sizes,
+        join,
+    },
     net::{UnixListener, UnixStream},
     time::sleep,
 };
@@ -64,25 +61,18 @@ pub(super) fn may_mount(view: &ClusterView, worker: NodeId, volume: &str) -> boo
     services.any(|service| is_mounted_by(&service.spec, volume))
 }
 
-/// Connects to the server of a volume on this machine.
-async fn connect(shared: &Shared, volume: &str) -> io::Result<UnixStream> {
+/// Connects the mount of a node to the server of a volume on this machine.
+async fn connect(shared: &Shared, from: NodeId, volume: &str) -> io::Result<UnixStream> {
     let server = server_of(&shared.view.borrow(), volume);
     let pid = server.and_then(|(node, pid)| pid.filter(|_| node == shared.me()));
     let path = format!(
-        "/proc/{}/root{}",
+        "/proc/{}/cwd/{}",
         pid.ok_or(io::ErrorKind::NotFound)?,
         server::SOCKET
     );
-    // A client could replace the socket with a link to another socket of this machine, such as the engine's.
-    let flags = nix::libc::O_PATH | nix::libc::O_NOFOLLOW;
-    let socket = OpenOptions::new()
-        .read(true)
-        .custom_flags(flags)
-        .open(path)?;
-    if socket.metadata()?.is_symlink() {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await
+    let mut server = UnixStream::connect(path).await?;
+    server.write_all(from.as_bytes()).await?;
+    Ok(server)
 }
 
 /// Connects another node's mount to the server on this machine.
@@ -93,7 +83,7 @@ pub(super) async fn serve(
     send: &mut SendStream,
     recv: &mut RecvStream,
 ) {
-    let server = connect(shared, volume).await;
+    let server = connect(shared, from, volume).await;
     let answer = server.as_ref().map(drop);
     let answer = answer
         .map_err(|error| CopyFailure::interruption(format!("the server does not answer: {error}")));
@@ -125,7 +115,7 @@ async fn forward(shared: &Shared, link: UnixStream) -> Option<()> {
     let volume = line.trim_end();
     let (node, _) = server_of(&shared.view.borrow(), volume)?;
     if node == shared.me() {
-        let mut server = connect(shared, volume).await.ok()?;
+        let mut server = connect(shared, node, volume).await.ok()?;
         return copy_bidirectional_with_sizes(&mut link, &mut server, BUFFER_BYTES, BUFFER_BYTES)
             .await
             .ok()

@@ -82,7 +82,23 @@ fn rows(lab: &Lab, task: &(usize, String)) -> usize {
     rows.lines().count()
 }
 
-/// Restarts and kills all agents while a task on each machine writes to an open file.
+/// One task replaces the current folder of another task with a link. The server then follows the link.
+fn check_that_clients_reach_only_the_volume(lab: &Lab) {
+    let script = "mkdir /www/trap; cd /www/trap; until [ -e /www/set ]; do sleep 0.1; done; \
+        ls etc/passwd; ls proc usr/share; touch etc/new new && echo written; rm /www/trap /www/set";
+    let mut victim = lab.engine_command(1, &["exec", &web_on(lab, 1).1, "sh", "-c", script]);
+    let victim = victim
+        .stdout(std::process::Stdio::piped())
+        .spawn()
+        .expect("docker starts");
+    let script = "cd /www; until rmdir trap; do sleep 0.1; done; ln -s / trap; touch set";
+    inside(lab, &web_on(lab, 2), script);
+    let seen = victim.wait_with_output().expect("docker ends").stdout;
+    let seen = String::from_utf8_lossy(&seen);
+    assert_eq!(seen.replace("etc/passwd", "").trim(), "");
+}
+
+/// Kills and restarts all agents while a task writes to an open file.
 fn restart_agents_while_a_file_is_open(lab: &Lab, writer: &(usize, String)) {
     let script = ["exec", &writer.1, "sh", "-c", KEEPS_WRITING];
     let mut writing = lab.engine_command(writer.0, &script);
@@ -122,6 +138,7 @@ fn a_site_survives_a_move_the_loss_of_a_machine_and_the_loss_of_all_machines() {
         "mkdir -p /www/2026/12 && echo a cat >/www/2026/12/cat.jpg",
     );
     check_picture(lab, &ALL);
+    check_that_clients_reach_only_the_volume(lab);
     let listed = lab.docker(
         old.0 % 3 + 1,
         &["volume", "ls", "--quiet", "--filter", "name=wp_"],

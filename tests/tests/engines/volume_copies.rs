@@ -204,7 +204,7 @@ fn on_btrfs_a_task_is_not_paused_for_its_snapshots_and_backups_are_scheduled() {
     remove_stack(lab, "cow");
     within(SOON, "no snapshot of btrfs is left", || {
         let said = lab.run(&["run", "1", "ls", "-A", place]);
-        (said.checked()?.trim() == "_data")
+        (!said.checked()?.contains("snapshot"))
             .then_some(())
             .ok_or(said.out.clone())
     });

@@ -73,6 +73,11 @@ async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliE
     ))?;
     let summary: Summary = job(session, None, &Job::CreateBackup { repository }).await?;
     session.out.line(&harmless(&summary.id))?;
+    for volume in &summary.left_out {
+        session
+            .out
+            .note(&format!("warning: backups leave out {}", harmless(volume)))?;
+    }
     let missing = summary
         .missing
         .iter()

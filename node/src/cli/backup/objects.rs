@@ -12,7 +12,7 @@ use crate::storage::Contents;
 
 const CONTAINER: &str = "/TaskTemplate/ContainerSpec";
 
-/// Gives each node the labels that a node of its name had, unless it has these labels. Constraints may need them.
+/// Restores the labels of nodes by hostname, because constraints may need them. Existing labels keep their values.
 pub(super) async fn label_nodes(
     session: &Session,
     machines: &[Machine],

@@ -25,7 +25,7 @@ pub(crate) struct RepositoryArgs {
     /// The restic repository: a folder of this machine, sftp:USER@HOST:FOLDER, s3:HOST/BUCKET and so on
     #[arg(short, long, env = "RESTIC_REPOSITORY", hide_env_values = true)]
     pub(super) repo: Option<String>,
-    /// File with the repository's password, or - for stdin; without it, the variable RESTIC_PASSWORD counts
+    /// File with the repository's password, or - for stdin [default: the variable RESTIC_PASSWORD]
     #[arg(
         short,
         long,

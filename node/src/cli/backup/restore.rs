@@ -28,7 +28,7 @@ pub(crate) struct RestoreArgs {
     /// Restore only this service, with its volumes, networks, secrets and configs; may be given several times
     #[arg(long = "service", value_name = "SERVICE")]
     services: Vec<String>,
-    /// Node that gets all volumes [default: the node that has a volume now, or one with the name that it had]
+    /// Node that gets all volumes [default: a volume's current node, or else the one with the same hostname]
     #[arg(long)]
     node: Option<String>,
     /// Replace services that exist; the data that they have now is kept as snapshots
@@ -67,11 +67,12 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
                     "{words}, because each has another volume of that name. Add a machine first"
                 )));
             }
-            session
-                .out
-                .note(&format!("warning: {words}, because none has that name"))?;
+            session.out.note(&format!(
+                "warning: {words}, because no such manager has that hostname"
+            ))?;
             continue;
         };
+        let id = part.snapshot.clone();
         let Part {
             slots,
             volumes,
@@ -88,6 +89,7 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
             volumes,
             machine,
             fetch,
+            id,
             taken_at: contents.taken_at,
         });
     }
@@ -148,7 +150,7 @@ async fn choose(
         },
     )
     .await?;
-    for missing in &contents.missing {
+    for missing in contents.missing.iter().chain(&contents.left_out) {
         session
             .out
             .note(&format!("warning: the backup lacks {}", harmless(missing)))?;
@@ -184,6 +186,27 @@ fn select(
             false => drop(wanted.insert(spec.name.clone())),
         }
     }
+    let is_job = |name: &str| {
+        specs
+            .iter()
+            .any(|spec| spec.name == name && spec.mode.is_job())
+    };
+    let is_needed = |part: &Part, wanted: &BTreeSet<String>| {
+        part.slots
+            .iter()
+            .any(|(service, _)| wanted.contains(service))
+    };
+    let needed: Vec<&Part> = contents
+        .parts
+        .iter()
+        .filter(|part| is_needed(part, &wanted))
+        .collect();
+    let writers = needed.iter().flat_map(|part| &part.slots);
+    wanted.extend(
+        writers
+            .map(|(service, _)| service.clone())
+            .filter(|service| !is_job(service)),
+    );
     let mounts = specs
         .iter()
         .filter(|spec| wanted.contains(&spec.name))
@@ -193,20 +216,19 @@ fn select(
         .map(|mount| ServiceSpec::server_of(&mount.source))
         .collect();
     wanted.extend(servers);
-    contents.parts.retain(|part| {
-        part.slots
-            .iter()
-            .any(|(service, _)| wanted.contains(service))
-    });
-    let is_job = |name: &str| {
-        specs
-            .iter()
-            .any(|spec| spec.name == name && spec.mode.is_job())
-    };
+    contents
+        .parts
+        .retain(|part| names.is_empty() || is_needed(part, &wanted));
     for part in &mut contents.parts {
         // A job can't be scaled to 0, so it can't be bound to its volumes before it runs.
         part.slots.retain(|(service, _)| !is_job(service));
-        wanted.extend(part.slots.iter().map(|(service, _)| service.clone()));
+        if part.slots.is_empty() {
+            let words = format!(
+                "warning: the volumes that only a job writes to are not restored. To get their files: restic restore {}",
+                part.snapshot
+            );
+            session.out.note(&harmless(&words))?;
+        }
     }
     contents.parts.retain(|part| !part.slots.is_empty());
     contents

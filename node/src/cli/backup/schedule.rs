@@ -134,9 +134,14 @@ async fn show(session: &mut Session, secret: Option<&Value>) -> Result<(), CliEr
     .to_lowercase();
     match last.trouble.as_str() {
         _ if last.at == 0 && !is_up => Err(CliError::failed(format!(
-            "no backups are made now, because {name} is not a manager that is up"
+            "scheduled backups have stopped: {name} is down or is not a manager"
         ))),
         _ if last.at == 0 => session.out.line("The first backup has not ended yet"),
+        "" if (session.now)().as_second().unsigned_abs() > last.at + 2 * last.every + 600 => {
+            Err(CliError::failed(format!(
+                "the last backup was made {age} ago, so the next one is overdue, or hangs: see the log of {name}"
+            )))
+        }
         "" => session.out.line(&format!(
             "The last backup is {}, made {age} ago",
             harmless(&last.id)

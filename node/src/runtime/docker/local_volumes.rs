@@ -158,7 +158,7 @@ impl EngineClient {
     ) -> Result<(), EngineRefusal> {
         let (shared, docker) = (self.0.as_ref().ok_or_else(absent)?, self.docker()?);
         if image == ServiceSpec::SERVER_IMAGE {
-            server::needs("the machine").map_err(refused)?;
+            server::needs("the machine", &Mounts::of(&shared.owner)).map_err(refused)?;
         }
         let (architecture, credentials) = (
             shared.facts().architecture,

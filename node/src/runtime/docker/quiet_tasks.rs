@@ -13,83 +13,91 @@ use futures_util::StreamExt;
 
 use super::{EngineClient, EngineRefusal, local_volumes::refusal};
 
-/// Time limit for the engine to pause a container, or to let it go on.
+/// Time limit for the engine to pause a container, or to resume it.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
 /// Only the end of a command's output is kept, in bytes.
 const OUTPUT_BYTES_MAX: usize = 300;
 
-/// A container that is paused until this is dropped. A file names it, so that the agent's next run can let it go on.
+/// A container that is paused until this is dropped. A file names it, so that the agent's next run can resume it.
 pub(crate) struct Paused {
     socket: PathBuf,
     note: PathBuf,
-    is_over: bool,
 }
 
-/// Sends `pause` or `unpause` for the container that a note names. Returns the status. This blocks, so that it also works
-/// while the agent ends.
-fn send(socket: &Path, note: &Path, action: &str) -> io::Result<String> {
-    let container = note.file_name().unwrap_or_default().to_string_lossy();
+fn container_of(note: &Path) -> String {
+    note.file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
+}
+
+/// Sends `pause` or `unpause` for the container that a note names. Returns whether the container has changed its state.
+/// It has not if it has ended, or is in that state already. This blocks, so that it also works while the agent ends.
+fn send(socket: &Path, note: &Path, action: &str) -> io::Result<bool> {
+    let (container, mut answer) = (container_of(note), String::new());
     let mut engine = UnixStream::connect(socket)?;
     engine.set_read_timeout(Some(ANSWER_TIME_MAX))?;
     write!(
         engine,
-        "POST /containers/{container}/{action} HTTP/1.1\r\nHost: engine\r\nContent-Length: 0\r\n\r\n"
+        "POST /containers/{container}/{action} HTTP/1.0\r\nHost: engine\r\nContent-Length: 0\r\n\r\n"
     )?;
-    let mut start = [0; "HTTP/1.1 204".len()];
-    engine.read_exact(&mut start)?;
-    Ok(String::from_utf8_lossy(&start["HTTP/1.1 ".len()..]).into_owned())
+    engine.take(4_096).read_to_string(&mut answer)?;
+    let is_needless = ["not paused", "not running", "already paused"]
+        .iter()
+        .any(|words| answer.contains(words));
+    match answer.split(' ').nth(1) {
+        Some("204") => Ok(true),
+        Some("404" | "409") => Ok(false),
+        _ if is_needless => Ok(false),
+        _ => Err(io::Error::other(
+            answer.lines().last().unwrap_or("no answer").to_owned(),
+        )),
+    }
+}
+
+fn resume(socket: &Path, note: &Path) -> io::Result<()> {
+    send(socket, note, "unpause").and_then(|_| fs::remove_file(note))
 }
 
 impl Paused {
-    /// Pauses a container. This blocks. `notes`: the folder for the files that name paused containers. `None`: the container
-    /// has ended, or a user has paused it.
+    /// Pauses a container. This blocks. `notes`: the folder for the files that name paused containers. `None`: the
+    /// container has ended, or a user has paused it.
     pub(crate) fn new(socket: &Path, notes: &Path, container: &str) -> io::Result<Option<Self>> {
         let (socket, note) = (socket.to_owned(), notes.join(container));
+        let was_ours = note.exists();
         fs::create_dir_all(notes)?;
         fs::write(&note, "")?;
-        let mut paused = Self {
-            socket,
-            note,
-            is_over: false,
-        };
-        match send(&paused.socket, &paused.note, "pause")?.as_str() {
-            "204" => Ok(Some(paused)),
-            "404" | "409" => {
-                paused.is_over = true;
-                fs::remove_file(&paused.note).map(|()| None)
+        match send(&socket, &note, "pause") {
+            Ok(false) if !was_ours => fs::remove_file(note).map(|()| None),
+            sent => {
+                // After an error, the container may be paused all the same.
+                let paused = Self { socket, note };
+                sent.map(|_| Some(paused))
             }
-            status => Err(io::Error::other(format!(
-                "the engine answers with status {status}"
-            ))),
         }
     }
 
-    /// Lets the containers go on that an earlier run of the agent has paused. This blocks.
+    /// Resumes the containers that an earlier run of the agent has paused. This blocks.
     pub(crate) fn resume_all(socket: &Path, notes: &Path) {
         for note in fs::read_dir(notes).into_iter().flatten().flatten() {
             let (socket, note) = (socket.to_owned(), note.path());
-            drop(Self {
-                socket,
-                note,
-                is_over: false,
-            });
+            drop(Self { socket, note });
         }
     }
 }
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        if self.is_over {
+        let Err(error) = resume(&self.socket, &self.note) else {
             return;
-        }
-        // Any answer is fine: the container may have ended meanwhile.
-        match send(&self.socket, &self.note, "unpause") {
-            Ok(_) => drop(fs::remove_file(&self.note)),
-            Err(error) => {
-                let container = self.note.file_name().unwrap_or_default().to_string_lossy();
-                tracing::error!(%container, %error, "a container stays paused after a snapshot: let it go on with docker unpause");
+        };
+        tracing::error!(container = %container_of(&self.note), %error, "can't resume a container after a snapshot: trying again every few seconds");
+        let (socket, note) = (self.socket.clone(), self.note.clone());
+        std::thread::spawn(move || {
+            while note.exists() && resume(&socket, &note).is_err() {
+                std::thread::sleep(Duration::from_secs(3));
             }
-        }
+        });
     }
 }
 

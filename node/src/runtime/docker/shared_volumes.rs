@@ -21,10 +21,11 @@ impl Watcher {
     /// Completes a container that serves a shared volume, or that uses any. Waits until these are available.
     pub(super) async fn share_volumes(&mut self, made: &mut Container) -> Result<(), NoContainer> {
         let spec = self.launch.spec.clone();
-        if spec.served_volume().is_some() {
-            return make_server(made, &self.launch.node_name).map_err(NoContainer::Refused);
-        }
         let mounts = Mounts::of(&self.shared.owner);
+        if spec.served_volume().is_some() {
+            return make_server(made, &self.launch.node_name, &mounts)
+                .map_err(NoContainer::Refused);
+        }
         let of_engine = made
             .body
             .host_config
@@ -68,7 +69,7 @@ async fn mount_volume(mounts: &Mounts, name: &str) -> Result<(), String> {
         loop {
             let (mounts, name) = (mounts.clone(), name.to_owned());
             let checked = tokio::task::spawn_blocking(move || {
-                mounts.mount(&name).map(|()| mounts.files(&name).is_dir())
+                mounts.mount(&name).map(|()| mounts.answers(&name))
             });
             if checked.await.map_err(|error| error.to_string())?? {
                 return Ok(());
@@ -82,11 +83,17 @@ async fn mount_volume(mounts: &Mounts, name: &str) -> Result<(), String> {
     timeout(WAIT_MAX, available).await.map_err(late)?
 }
 
-fn make_server(made: &mut Container, node: &str) -> Result<(), String> {
-    let needs = server::needs(node)?;
+fn make_server(made: &mut Container, node: &str, mounts: &Mounts) -> Result<(), String> {
+    let needs = server::needs(node, mounts)?;
+    made.body.working_dir = Some(server::FOLDER.to_owned());
     made.body.entrypoint = Some(needs.command);
     let host = made.body.host_config.get_or_insert_default();
     host.network_mode = Some("none".to_owned());
+    host.readonly_rootfs = Some(true);
+    host.tmpfs = Some([(server::FOLDER.to_owned(), "size=64k".to_owned())].into());
+    host.cap_drop = Some(vec!["ALL".to_owned()]);
+    host.cap_add = Some(server::CAPABILITIES.map(str::to_owned).into());
+    host.security_opt = Some(vec!["no-new-privileges".to_owned()]);
     let mounts = needs
         .mounts
         .into_iter()

@@ -13,7 +13,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::session::{PATIENCE, Session, Stop, UNKNOWN, VERSION};
+use super::session::{RECONNECT_TIME_MAX, Session, Stop, UNKNOWN, VERSION};
 use crate::entropy;
 
 pub(super) const SUBCOMMAND: &str = "__link";
@@ -21,7 +21,7 @@ pub(super) const SUBCOMMAND: &str = "__link";
 pub(super) const SOCKET: &str = "SHOAL_SHARED_SOCKET";
 pub(super) const VOLUME: &str = "SHOAL_SHARED_VOLUME";
 /// How long a new session waits for the volume's server, which may be moving to another machine.
-const FIRST_PATIENCE: Duration = Duration::from_secs(45);
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn run() -> io::Result<()> {
@@ -30,10 +30,10 @@ pub(super) async fn run() -> io::Result<()> {
     let sshfs = net::UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     sshfs.set_nonblocking(true)?;
     let mut session = Session::new(UnixStream::from_std(sshfs)?);
-    let (id, mut patience): ([u8; 16], _) = (entropy::bytes()?, FIRST_PATIENCE);
+    let (id, mut limit): ([u8; 16], _) = (entropy::bytes()?, CONNECT_TIME_MAX);
     loop {
         let mut hello = format!("{volume}\n").into_bytes();
-        hello.extend([VERSION, u8::from(patience == FIRST_PATIENCE)]);
+        hello.extend([VERSION, u8::from(limit == CONNECT_TIME_MAX)]);
         hello.extend(id.into_iter().chain(session.delivered.to_be_bytes()));
         let connected = async {
             loop {
@@ -43,11 +43,11 @@ pub(super) async fn run() -> io::Result<()> {
                 }
             }
         };
-        let (connection, theirs) = timeout(patience, connected).await?;
+        let (connection, theirs) = timeout(limit, connected).await?;
         if theirs == UNKNOWN || session.carry(connection, theirs).await == Stop::Ended {
             return Ok(());
         }
-        patience = PATIENCE;
+        limit = RECONNECT_TIME_MAX;
     }
 }
 

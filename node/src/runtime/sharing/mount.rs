@@ -5,7 +5,10 @@
 use std::{
     fs::{self, DirBuilder, File},
     io,
-    os::unix::{fs::DirBuilderExt, process::CommandExt},
+    os::unix::{
+        fs::{DirBuilderExt, MetadataExt},
+        process::CommandExt,
+    },
     path::PathBuf,
     process::{Command, Stdio},
     sync::{Mutex, PoisonError},
@@ -51,19 +54,30 @@ impl Mounts {
             .create(self.0.join("mounts"))
     }
 
-    fn point(&self, volume: &str) -> PathBuf {
-        self.0.join("mounts").join(volume)
-    }
-
     /// The file that sshfs keeps locked as long as it runs.
     fn lock(&self, volume: &str) -> io::Result<File> {
         File::create(self.0.join(format!("{volume}.lock")))
     }
 
-    /// The folder with the files of a volume. It exists only while the volume is mounted, so no container can write to
-    /// this machine's disk instead.
+    /// The folder with the files of a volume. This is the mount point itself: a folder below it could be replaced with a
+    /// link, and the engine would then give a container any folder of this machine.
     pub(crate) fn files(&self, volume: &str) -> PathBuf {
-        self.point(volume).join("data")
+        self.0.join("mounts").join(volume)
+    }
+
+    /// Whether a volume is mounted, and its server answers. This blocks.
+    pub(crate) fn answers(&self, volume: &str) -> bool {
+        let [inside, outside] = [self.files(volume), self.0.clone()]
+            .map(|path| path.metadata().map(|found| found.dev()).ok());
+        inside.is_some() && inside != outside
+    }
+
+    /// A file that names root, for the containers of servers. `sftp-server` refuses to run without a name for its user.
+    pub(super) fn users_file(&self) -> io::Result<PathBuf> {
+        let path = self.0.join("passwd");
+        self.create()
+            .and_then(|()| fs::write(&path, "root:x:0:0::/:\n"))
+            .map(|()| path)
     }
 
     /// The name of the engine's volume that leads to these files. Unlike a bind mount, the engine fills an empty volume
@@ -93,7 +107,7 @@ impl Mounts {
         let _alone = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
         // The agent removes a mount whose sshfs has ended, after it has ended the containers that use it.
         if self
-            .point(volume)
+            .files(volume)
             .symlink_metadata()
             .err()
             .is_none_or(|error| error.kind() != io::ErrorKind::NotFound)
@@ -102,14 +116,14 @@ impl Mounts {
         }
         let created = self
             .create()
-            .and_then(|()| fs::create_dir(self.point(volume)));
+            .and_then(|()| fs::create_dir(self.files(volume)));
         created.map_err(|error| format!("{}: {error}", self.0.display()))?;
         let mut command = Command::new(OWN_BINARY);
         command
             .arg(SUBCOMMAND)
             .env(link::SOCKET, self.socket())
             .env(link::VOLUME, volume);
-        leave_behind(&mut command).inspect_err(|_| drop(fs::remove_dir(self.point(volume))))
+        leave_behind(&mut command).inspect_err(|_| drop(fs::remove_dir(self.files(volume))))
     }
 
     /// Removes the mount of a volume. This blocks.
@@ -118,10 +132,10 @@ impl Mounts {
         let mut command = Command::new("umount");
         command
             .args(["--lazy", "--no-canonicalize"])
-            .arg(self.point(volume));
+            .arg(self.files(volume));
         // This fails if the volume is no longer mounted. If it still is, the folder can't be removed.
         let _ = command.stderr(Stdio::null()).status();
-        if fs::remove_dir(self.point(volume)).is_ok() {
+        if fs::remove_dir(self.files(volume)).is_ok() {
             let _ = fs::remove_file(self.0.join(format!("{volume}.lock")));
         }
     }
@@ -149,7 +163,7 @@ pub(super) fn become_sshfs() -> io::Result<()> {
         false => OPTIONS.trim_end_matches(",no_contain_symlinks"),
     };
     let mut command = Command::new("sshfs");
-    command.arg("shoal:/volume").arg(mounts.point(&volume));
+    command.arg("shoal:/data").arg(mounts.files(&volume));
     command.arg(format!(
         "-o{options},ssh_command={program} {}",
         link::SUBCOMMAND

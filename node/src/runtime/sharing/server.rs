@@ -1,9 +1,9 @@
 //! The program in the container that serves a shared volume. It runs OpenSSH's `sftp-server` for each session.
 //!
-//! The container has no network, and an empty image. Its programs come from the machine, through read-only mounts.
+//! The container has no network, and an empty, read-only image. Its programs come from the machine, through read-only
+//! mounts. Clients can name any path, so `sftp-server` runs in a chroot, in which only the volume is writable.
 
 use std::{
-    collections::BTreeMap,
     fs, io,
     os::fd::OwnedFd,
     path::{Path, PathBuf},
@@ -20,15 +20,27 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::session::{PATIENCE, Session, Stop, UNKNOWN, VERSION};
+use super::mount::Mounts;
+use super::session::{RECONNECT_TIME_MAX, Session, Stop, UNKNOWN, VERSION};
 
 pub(super) const SUBCOMMAND: &str = "__serve";
-/// The server's socket, in its container.
-pub(crate) const SOCKET: &str = "/shoal.sock";
+/// The server's socket, in its current folder.
+pub(crate) const SOCKET: &str = "shoal.sock";
+/// That folder. It is a tmpfs outside of the chroot.
+pub(in crate::runtime) const FOLDER: &str = "/run";
+/// The chroot. The spec of the service mounts the volume at `data` below it.
+const CHROOT: &str = "/volume";
 /// The path of this program in the container.
 const PROGRAM: &str = "/shoal";
 /// The folders of the machine with programs and libraries.
-const PROGRAMS: [&str; 4] = ["/usr", "/lib", "/lib64", "/lib32"];
+const PROGRAMS: [&str; 6] = [
+    "/usr/lib",
+    "/usr/lib64",
+    "/usr/libexec",
+    "/lib",
+    "/lib64",
+    "/lib32",
+];
 /// The places of `sftp-server` in the common distributions.
 const SFTP_SERVERS: [&str; 4] = [
     "/usr/lib/openssh/sftp-server",
@@ -36,7 +48,8 @@ const SFTP_SERVERS: [&str; 4] = [
     "/usr/lib/ssh/sftp-server",
     "/usr/libexec/sftp-server",
 ];
-const SESSIONS_MAX: usize = 256;
+/// The maximum number of sessions of one node. A mount has only one, but the server may not know yet that it has ended.
+const SESSIONS_MAX: usize = 4;
 const HELLO_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// What the container needs to run the server.
@@ -46,8 +59,12 @@ pub(in crate::runtime) struct Needs {
     pub(in crate::runtime) mounts: Vec<(String, String)>,
 }
 
+/// The only capabilities of the container.
+pub(in crate::runtime) const CAPABILITIES: [&str; 5] =
+    ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SYS_CHROOT"];
+
 /// `node`: the name of this node. The error is for users.
-pub(in crate::runtime) fn needs(node: &str) -> Result<Needs, String> {
+pub(in crate::runtime) fn needs(node: &str, mounts: &Mounts) -> Result<Needs, String> {
     let exists = |path: &&str| Path::new(path).exists();
     let sftp_server = SFTP_SERVERS.into_iter().find(exists).ok_or_else(|| {
         format!(
@@ -57,13 +74,29 @@ pub(in crate::runtime) fn needs(node: &str) -> Result<Needs, String> {
     let program =
         super::program().map_err(|error| format!("{node} can't find Shoal's program: {error}"))?;
     let folders = PROGRAMS.into_iter().filter(exists);
-    let folders = folders.map(|path| (path.to_owned(), path.to_owned()));
+    let folders = folders.flat_map(|path| {
+        [path.to_owned(), format!("{CHROOT}{path}")].map(|target| (path.to_owned(), target))
+    });
+    let users = mounts
+        .users_file()
+        .map_err(|error| format!("{node} can't write a file in /run: {error}"))?;
+    let files = [
+        (program.display().to_string(), PROGRAM.to_owned()),
+        (users.display().to_string(), format!("{CHROOT}/etc/passwd")),
+        ("/dev/null".to_owned(), format!("{CHROOT}/dev/null")),
+    ];
     Ok(Needs {
         command: [PROGRAM, SUBCOMMAND, sftp_server].map(str::to_owned).into(),
-        mounts: folders
-            .chain([(program.display().to_string(), PROGRAM.to_owned())])
-            .collect(),
+        mounts: folders.chain(files).collect(),
     })
+}
+
+/// Identifies a session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Id {
+    /// The node with the mount. This machine's agent sends it before the bytes of the link.
+    node: u128,
+    session: u128,
 }
 
 /// A new connection of a session, and how many bytes the link has delivered.
@@ -71,13 +104,14 @@ type Attempt = (UnixStream, u64);
 
 pub(super) async fn run(sftp_server: PathBuf) -> io::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
-    // sftp-server refuses to run without a name for its user.
-    fs::write("/etc/passwd", "root:x:0:0::/volume:\n")?;
     let _ = fs::remove_file(SOCKET);
     let listener = UnixListener::bind(SOCKET)?;
+    // The current folder stays, because the agent finds the socket there.
+    std::os::unix::fs::chroot(CHROOT)?;
     let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
     let (greeted, mut hellos) = mpsc::channel(16);
-    let mut sessions: BTreeMap<u128, mpsc::Sender<Attempt>> = BTreeMap::new();
+    // The oldest comes first.
+    let mut sessions: Vec<(Id, mpsc::Sender<Attempt>)> = Vec::new();
     loop {
         let (id, is_new, mut attempt) = tokio::select! {
             accepted = listener.accept() => {
@@ -87,15 +121,21 @@ pub(super) async fn run(sftp_server: PathBuf) -> io::Result<()> {
             Some(hello) = hellos.recv() => hello,
             _ = terminated.recv() => break,
         };
-        sessions.retain(|_, session| !session.is_closed());
-        if is_new && sessions.len() < SESSIONS_MAX && !sessions.contains_key(&id) {
+        sessions.retain(|(_, session)| !session.is_closed());
+        if is_new && sessions.iter().all(|(other, _)| *other != id) {
+            let mut of_node = (0..sessions.len())
+                .rev()
+                .filter(|at| sessions[*at].0.node == id.node);
+            if let Some(oldest) = of_node.nth(SESSIONS_MAX - 1) {
+                sessions.remove(oldest);
+            }
             let (session, attempts) = mpsc::channel(1);
-            sessions.insert(id, session);
+            sessions.push((id, session));
             tasks.spawn(serve(start(&sftp_server, &stop, &tasks)?, attempts));
         }
         // If one of these fails, the link tries again.
-        match sessions.get(&id) {
-            Some(session) => drop(session.try_send(attempt)),
+        match sessions.iter().find(|(other, _)| *other == id) {
+            Some((_, session)) => drop(session.try_send(attempt)),
             None => drop(attempt.0.write_u64(UNKNOWN).await),
         }
     }
@@ -108,13 +148,18 @@ pub(super) async fn run(sftp_server: PathBuf) -> io::Result<()> {
 
 async fn read_hello(
     mut connection: UnixStream,
-    hellos: mpsc::Sender<(u128, bool, Attempt)>,
+    hellos: mpsc::Sender<(Id, bool, Attempt)>,
 ) -> io::Result<()> {
+    let node = connection.read_u128().await?;
     if connection.read_u8().await? != VERSION {
         return Ok(());
     }
     let is_new = connection.read_u8().await? != 0;
-    let (id, delivered) = (connection.read_u128().await?, connection.read_u64().await?);
+    let id = Id {
+        node,
+        session: connection.read_u128().await?,
+    };
+    let delivered = connection.read_u64().await?;
     hellos
         .send((id, is_new, (connection, delivered)))
         .await
@@ -127,7 +172,10 @@ fn start(sftp_server: &Path, stop: &CancellationToken, tasks: &TaskTracker) -> i
     own.set_nonblocking(true)?;
     let mut command = Command::new(sftp_server);
     // The client's kernel has already applied the umask of the program that creates a file.
-    command.args(["-u", "0"]).kill_on_drop(true);
+    command
+        .args(["-u", "0"])
+        .current_dir("/")
+        .kill_on_drop(true);
     command
         .stdin(OwnedFd::from(theirs.try_clone()?))
         .stdout(OwnedFd::from(theirs));
@@ -152,7 +200,7 @@ async fn serve(mut session: Session, mut attempts: mpsc::Receiver<Attempt>) {
         next = tokio::select! {
             attempt = attempts.recv() => attempt,
             stop = carried => match stop {
-                Stop::Broken => timeout(PATIENCE, attempts.recv()).await.ok().flatten(),
+                Stop::Broken => timeout(RECONNECT_TIME_MAX, attempts.recv()).await.ok().flatten(),
                 Stop::Ended => None,
             },
         };

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// How long a session waits for a new connection. After that, operations on files fail.
-pub(super) const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const RECONNECT_TIME_MAX: Duration = Duration::from_secs(120);
 /// The first byte on each connection: the version of this protocol.
 pub(super) const VERSION: u8 = 1;
 /// The server's answer instead of a number of bytes, if it does not have the session.

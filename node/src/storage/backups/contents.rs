@@ -22,8 +22,10 @@ pub(crate) struct Contents {
     /// The labels of the nodes, by their names.
     pub(crate) node_labels: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) parts: Vec<Part>,
-    /// What the backup lacks, for users.
+    /// What the backup lacks because something has failed, for users.
     pub(crate) missing: Vec<String>,
+    /// The volumes that no backup can have, for users.
+    pub(crate) left_out: Vec<String>,
 }
 
 /// One snapshot: volumes of one node, and all slots that write to them.
@@ -49,6 +51,7 @@ pub(crate) struct Summary {
     pub(crate) services: usize,
     pub(crate) volumes: usize,
     pub(crate) is_complete: bool,
-    /// What it lacks. Only the answer to its creation has this.
+    /// As in [`Contents`]. Only the answer to the backup's creation has these two.
     pub(crate) missing: Vec<String>,
+    pub(crate) left_out: Vec<String>,
 }

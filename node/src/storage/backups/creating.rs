@@ -23,7 +23,7 @@ use crate::{
         care::Care,
         repository::Repository,
         snapshots::{
-            capturing::{DRAFT, Subject},
+            capturing::{DRAFT, ReservedVolumes},
             restic::{Restic, Run},
         },
         wire::{self, Request},
@@ -34,8 +34,12 @@ use crate::{
 /// How long a task may be paused for a backup, unless its volume has settings.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The volumes to which tasks write, in parts that have no volume in common.
-fn parts(view: &ClusterView) -> Vec<(NodeId, Part, Care)> {
+/// How long a backup waits while a copy reads the same volumes.
+const WAIT_MAX: Duration = Duration::from_secs(3_600);
+
+/// The volumes to which tasks write, in parts that have no volume in common. `left_out` gets the volumes that no backup
+/// can have.
+fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(NodeId, Part, Care)> {
     let of_slots = view.homes.iter().map(|(slot, node)| (*slot, *node));
     let tasks = view
         .tasks
@@ -53,7 +57,19 @@ fn parts(view: &ClusterView) -> Vec<(NodeId, Part, Care)> {
             .get(&node)
             .map_or_else(|| node.to_string(), |one| one.hostname.clone());
         let mut volumes = volume::saved_volumes(spec, slot, &name);
-        volumes.retain(|one| !one.volume.name.contains("{{"));
+        let is_worker = view.nodes.get(&node).is_some_and(|node| node.is_demoted);
+        volumes.retain(|one| {
+            let (volume, is_of_task) = (&one.volume.name, one.volume.name.contains("{{"));
+            let why = if is_worker {
+                "the machine is a worker, which must not get the password"
+            } else {
+                "its name depends on the task"
+            };
+            left_out.extend(
+                (is_worker || is_of_task).then(|| format!("volume {volume} on {name}: {why}")),
+            );
+            !is_worker && !is_of_task
+        });
         let number = if let Slot::Number(number) = slot {
             Some(number)
         } else {
@@ -110,7 +126,7 @@ pub(in crate::storage) async fn back_up_here(
     care: &Care,
     tag: String,
 ) -> Result<String, CopyFailure> {
-    let subject = Subject::reserve(shared, volumes).await?;
+    let subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
     let captured = subject
         .capture(Restic(shared, repository), care, &[tag])
         .await;
@@ -228,7 +244,7 @@ async fn objects(shared: &Shared, view: &ClusterView) -> Contents {
             )),
         }
     }
-    // These two belong to the machines of this cluster.
+    // Skip the key for copies and the schedule: only this cluster needs them.
     let is_own = |secret: &FileView| {
         [KEY_LABEL, SCHEDULE_LABEL]
             .iter()
@@ -260,7 +276,7 @@ pub(in crate::storage) async fn create(
     let own: [u8; 8] = entropy::bytes().map_err(|error| CopyFailure::lasting(error.to_string()))?;
     let own = format!("backup={}", hex::encode(own));
     let mut contents = objects(shared, &view).await;
-    for mut part in parts(&view) {
+    for mut part in parts(&view, &mut contents.left_out) {
         match back_up(shared, repository, &part, own.clone()).await {
             Ok(id) => {
                 part.1.snapshot = id;
@@ -287,6 +303,7 @@ pub(in crate::storage) async fn create(
         volumes: contents.parts.iter().map(|part| part.volumes.len()).sum(),
         is_complete: contents.missing.is_empty(),
         missing: contents.missing.clone(),
+        left_out: contents.left_out.clone(),
         ..Summary::default()
     };
     let Summary {

@@ -32,7 +32,7 @@ pub(super) async fn list(restic: Restic<'_>) -> Result<Vec<Summary>, CopyFailure
             is_complete: one.tag("complete") == Some("true"),
             id: one.short_id.clone(),
             taken_at: one.time.clone(),
-            missing: Vec::new(),
+            ..Summary::default()
         }
     });
     Ok(summaries.collect())

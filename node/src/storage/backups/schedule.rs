@@ -24,7 +24,7 @@ use crate::{
 
 /// How often the clock is compared with the schedule, while there is one.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// After a failure, the next attempt is at most this many seconds later.
+/// If no backup could be made at all, the next attempt is at most this many seconds later.
 const AGAIN_AFTER: u64 = 1_800;
 
 /// The value of the schedule's secret.
@@ -50,6 +50,8 @@ pub(crate) struct LastBackup {
     pub(crate) id: String,
     /// Empty if the backup is complete.
     pub(crate) trouble: String,
+    /// The interval of the schedule, in seconds.
+    pub(crate) every: u64,
 }
 
 const FILE: &str = "last-backup.json";
@@ -91,7 +93,7 @@ pub(in crate::storage) async fn run(shared: Arc<Shared>) {
             continue;
         };
         let now = wall_time::now().as_secs();
-        let wait = if last.trouble.is_empty() {
+        let wait = if !last.id.is_empty() {
             schedule.every
         } else {
             schedule.every.min(AGAIN_AFTER)
@@ -103,6 +105,7 @@ pub(in crate::storage) async fn run(shared: Arc<Shared>) {
         last = LastBackup {
             schedule: id,
             at: now,
+            every: schedule.every,
             ..LastBackup::default()
         };
         last.trouble = back_up(&shared, &schedule, &mut last.id)
@@ -127,35 +130,38 @@ async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Resul
     let summary =
         creating::create(shared, &schedule.repository, std::slice::from_ref(&tag)).await?;
     id.clone_from(&summary.id);
-    if !summary.is_complete {
-        return Err(CopyFailure::lasting(format!(
-            "it lacks {}",
-            summary.missing.join("; ")
-        )));
-    }
+
     let restic = Restic(shared, &schedule.repository);
     let old = outdated(&restic.list().await?, &tag, schedule.keep, id);
-    if old.is_empty() {
-        return Ok(());
-    }
     let failure = |failure: CopyFailure| {
         CopyFailure::lasting(format!("can't delete old backups: {}", failure.reason))
     };
-    restic.forget(&old).await.map_err(failure)
+    if !old.is_empty() {
+        restic.forget(&old).await.map_err(failure)?;
+    }
+    match summary.is_complete {
+        true => Ok(()),
+        false => Err(CopyFailure::lasting(format!(
+            "it lacks {}",
+            summary.missing.join("; ")
+        ))),
+    }
 }
 
-/// The snapshots of the backups with this tag that are older than the last `keep` complete ones. The backup with the id
-/// `newest` always stays, because clocks may be wrong.
+/// The snapshots of the backups with this tag that are neither among the last `keep` ones, nor among the last `keep`
+/// complete ones. The backup with the id `newest` always stays, because clocks may be wrong.
 fn outdated(listed: &[Listed], tag: &str, keep: usize, newest: &str) -> Vec<String> {
     let has = |one: &Listed, tag: &str| one.tags.iter().any(|it| it == tag);
     let backups = listed
         .iter()
         .rev()
         .filter(|one| has(one, TAG) && has(one, tag));
-    let mut complete = 0;
+    let (mut all, mut complete) = (0, 0);
     let old = backups.filter(|one| {
-        let is_old = complete >= keep.max(1) && one.short_id != newest;
-        complete += usize::from(has(one, "complete=true"));
+        let is_complete = has(one, "complete=true");
+        let newer = if is_complete { complete } else { all };
+        let is_old = newer >= keep.max(1) && one.short_id != newest;
+        (all, complete) = (all + 1, complete + usize::from(is_complete));
         is_old
     });
     let old: Vec<&str> = old.filter_map(|one| one.tag("backup")).collect();

@@ -3,7 +3,13 @@
 //! On btrfs, restic reads a snapshot of the file system. Elsewhere, it first stores a draft while the tasks run. Then the
 //! tasks are paused while restic stores what has changed since.
 
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
@@ -15,52 +21,71 @@ use super::{
 use crate::{
     runtime::docker::Paused,
     storage::care::Care,
+    storage::reservation::Reservation,
     storage::{
         Shared,
         files::{self, Fingerprint},
         locked,
     },
+    wall_time,
 };
 
 /// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
 pub(in crate::storage) const DRAFT: &str = "draft";
+/// The beginning of the reason if a snapshot does not end within the pause.
+pub(super) const LONG_PAUSE: &str = "the snapshot needs a longer pause of the task";
 /// Time limit for the command before a snapshot.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// Volumes of this machine that are reserved for a snapshot. Two snapshots at a time would end each other's pauses.
-pub(in crate::storage) struct Subject<'a> {
-    shared: &'a Shared,
-    /// Each volume's name, and the folder with its files.
-    volumes: Vec<(String, PathBuf)>,
-}
-
-impl Drop for Subject<'_> {
-    fn drop(&mut self) {
-        let mut reserved = locked(&self.shared.reserved);
-        reserved.retain(|name| self.volumes.iter().all(|(own, _)| own != name));
+/// Resumes the tasks that an earlier run of the agent has paused, as soon as the engine answers.
+pub(in crate::storage) async fn resume_tasks(shared: Arc<Shared>) {
+    let notes = shared.paused_folder();
+    while files::is_empty(&notes).is_ok_and(|is_empty| !is_empty) {
+        if let Some(socket) = shared.engine.socket().map(PathBuf::from) {
+            tokio::task::spawn_blocking(move || Paused::resume_all(&socket, &notes));
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
-impl<'a> Subject<'a> {
-    /// Waits until no other snapshot of these volumes is under way.
+/// Volumes of this machine that are reserved for a snapshot. Two snapshots at a time would end each other's pauses.
+pub(in crate::storage) struct ReservedVolumes<'a> {
+    shared: &'a Shared,
+    /// Each volume's name, and the folder with its files.
+    pub(super) volumes: Vec<(String, PathBuf)>,
+    _reservation: Reservation<'a>,
+}
+
+impl<'a> ReservedVolumes<'a> {
+    /// Waits until no other snapshot of these volumes is under way, for at most `limit`.
     pub(in crate::storage) async fn reserve(
         shared: &'a Shared,
         names: &[String],
+        limit: Duration,
     ) -> Result<Self, CopyFailure> {
-        let mut volumes = Vec::new();
+        let (_reservation, mut volumes) =
+            (Reservation::of(shared, names, limit).await?, Vec::new());
         for name in names {
             volumes.push((name.clone(), shared.existing(name).await?.data));
         }
-        let reserve = || {
-            let mut reserved = locked(&shared.reserved);
-            let is_free = !names.iter().any(|name| reserved.contains(name));
-            reserved.extend(names.iter().filter(|_| is_free).cloned());
-            is_free
-        };
-        while !reserve() {
-            tokio::time::sleep(Duration::from_millis(200)).await;
+        Ok(Self {
+            shared,
+            volumes,
+            _reservation,
+        })
+    }
+
+    /// Does some work with the folder of each volume, on a thread that may wait.
+    async fn for_each_folder(
+        &self,
+        work: impl Fn(&Path) -> io::Result<()> + Copy + Send + 'static,
+    ) -> Result<(), CopyFailure> {
+        for (name, folder) in self.volumes.clone() {
+            let done = files::blocking(move || work(&folder)).await;
+            done.map_err(|error| self.shared.file_failure(&name, &error))?;
         }
-        Ok(Self { shared, volumes })
+        Ok(())
     }
 
     pub(super) async fn fingerprint(&self) -> Result<Fingerprint, CopyFailure> {
@@ -88,25 +113,34 @@ impl<'a> Subject<'a> {
     }
 
     async fn run_command(&self, command: &str) -> Result<(), CopyFailure> {
+        let failure = |words: String| {
+            CopyFailure::lasting(format!("the command before the snapshot {words}"))
+        };
+        let minutes = COMMAND_TIME_MAX.as_secs() / 60;
         for container in self.writers().await? {
-            let what = "the command before the snapshot";
-            let late = |_| {
-                CopyFailure::lasting(format!(
-                    "{what} has not ended within {} minutes",
-                    COMMAND_TIME_MAX.as_secs() / 60
-                ))
+            // An engine can't end such a command. So it runs on if nobody waits for it, and no second one starts.
+            let (engine, commanded, command) = (
+                self.shared.engine.clone(),
+                self.shared.commanded.clone(),
+                command.to_owned(),
+            );
+            if !locked(&commanded).insert(container.clone()) {
+                return Err(failure(
+                    "still runs since an earlier attempt: end it, or restart the task".to_owned(),
+                ));
+            }
+            let running = tokio::spawn(async move {
+                let ran = engine.run_in(&container, &command).await;
+                locked(&commanded).remove(&container);
+                ran
+            });
+            let Ok(Ok(ran)) = timeout(COMMAND_TIME_MAX, running).await else {
+                return Err(failure(format!("has not ended within {minutes} minutes")));
             };
-            let ran = timeout(
-                COMMAND_TIME_MAX,
-                self.shared.engine.run_in(&container, command),
-            )
-            .await;
-            let (status, output) = ran
-                .map_err(late)?
-                .map_err(|refusal| self.shared.engine_failure(refusal))?;
+            let (status, output) = ran.map_err(|refusal| self.shared.engine_failure(refusal))?;
             if status != 0 {
-                return Err(CopyFailure::lasting(format!(
-                    "{what} has failed with status {status}: {}",
+                return Err(failure(format!(
+                    "has failed with status {status}: {}",
                     harmless(&output)
                 )));
             }
@@ -128,7 +162,7 @@ impl<'a> Subject<'a> {
         })
     }
 
-    /// Stores a snapshot with these tags. Returns its id, and a fingerprint of files that it has for certain.
+    /// Stores a snapshot with these tags. Returns its id, and a fingerprint of the files from just before it.
     pub(in crate::storage) async fn capture(
         &self,
         restic: Restic<'_>,
@@ -162,50 +196,67 @@ impl<'a> Subject<'a> {
             };
             return Ok((restic.back_up(run).await?, before));
         }
-        if care.pause_max.is_zero() || self.writers().await?.is_empty() {
+        if care.pause_max.is_zero() {
             return Ok((restic.back_up(limited).await?, before));
         }
+        // If no task runs, the time does not matter.
+        if self.writers().await?.is_empty()
+            && let Some(id) = self.back_up_paused(restic, limited.clone(), None).await?
+        {
+            return Ok((id, before));
+        }
+        let started = wall_time::now();
         limited
             .arguments
             .extend(["--tag", DRAFT].map(str::to_owned));
         restic.back_up(limited).await?;
+        self.for_each_folder(move |folder| files::renew_changed(folder, started))
+            .await?;
+        let before = self.fingerprint().await?;
         run.has_writers = false;
-        for _ in 0..2 {
-            // This also makes the next write through a memory map visible to restic.
-            let before = self.fingerprint().await?;
-            if let Some(id) = self
-                .back_up_paused(restic, run.clone(), care.pause_max)
-                .await?
-            {
-                return Ok((id, before));
-            }
-        }
-        Err(CopyFailure::interruption(
-            "the task keeps restarting during the snapshot".to_owned(),
-        ))
+        let id = self
+            .back_up_paused(restic, run, Some(care.pause_max))
+            .await?;
+        let restarted =
+            || CopyFailure::interruption("the task has restarted during the snapshot".to_owned());
+        Ok((id.ok_or_else(restarted)?, before))
     }
 
-    /// Stores a snapshot while the tasks are paused. `None`: a new task has started meanwhile, so it may be inconsistent.
+    /// Stores a snapshot while the tasks are paused, for at most `limit`. Without a limit, no task is expected to run.
+    /// `None`: another task has started meanwhile.
     async fn back_up_paused(
         &self,
         restic: Restic<'_>,
         run: Run<'_>,
-        limit: Duration,
+        limit: Option<Duration>,
     ) -> Result<Option<String>, CopyFailure> {
-        let writers = self.writers().await?;
-        let paused = self.pause(writers.clone()).await?;
-        let stored = timeout(limit, restic.back_up(run)).await;
+        let writers = match limit {
+            Some(_) => self.writers().await?,
+            None => BTreeSet::new(),
+        };
+        let (paused, limit) = (
+            self.pause(writers.clone()).await?,
+            limit.unwrap_or(Duration::MAX),
+        );
+        let storing = async {
+            // After a flush, the next write through a memory map changes the file's times, so the next snapshot has it.
+            self.for_each_folder(files::flush).await?;
+            restic.back_up(run).await
+        };
+        let stored = timeout(limit, storing).await;
         let _ = tokio::task::spawn_blocking(move || drop(paused)).await;
         let stored = stored.map_err(|_| {
             CopyFailure::lasting(format!(
-                "the snapshot needs a longer pause of the task than {} s. Raise the volume's setting `pause`, or dump \
-                 the data with `before`",
+                "{LONG_PAUSE} than {} s. Raise the volume's setting `pause`, or dump the data with `before`",
                 limit.as_secs()
             ))
         })?;
-        match self.writers().await?.is_subset(&writers) {
-            true => stored.map(Some),
-            false => Ok(None),
+        if self.writers().await?.is_subset(&writers) {
+            return stored.map(Some);
         }
+        if let Ok(id) = stored {
+            restic.run(Run::of(["forget", "--quiet", &id])).await?;
+        }
+        Ok(None)
     }
 }

@@ -14,11 +14,11 @@ use crate::storage::{
     repository::{self, ASIDE, Folder},
 };
 
-/// This many of the newest snapshots are kept, and the last one of this many days.
+/// Keep the `NEWEST` latest snapshots, and one per day for `DAYS` days.
 const NEWEST: usize = 3;
 const DAYS: usize = 7;
 /// Old snapshots are deleted when a repository has more than this many. Deleting reads the whole index.
-const SNAPSHOTS_MAX: usize = 24;
+const PRUNE_ABOVE: usize = 24;
 
 /// A snapshot on a machine.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -137,7 +137,7 @@ pub(in crate::storage) async fn tidy(
     needed: &[String],
     is_full: bool,
 ) -> Result<(), CopyFailure> {
-    if name.ends_with(ASIDE) || (kept(shared, name)?.ids.len() <= SNAPSHOTS_MAX && !is_full) {
+    if name.ends_with(ASIDE) || (kept(shared, name)?.ids.len() <= PRUNE_ABOVE && !is_full) {
         return Ok(());
     }
     let repository = shared.copies_on(shared.me(), name)?;

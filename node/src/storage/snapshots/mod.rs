@@ -12,7 +12,10 @@ mod rest;
 pub(super) mod restic;
 pub(super) mod restoring;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream};
@@ -22,7 +25,7 @@ use shoal_scheduler::{
 };
 
 use self::{
-    capturing::Subject,
+    capturing::{LONG_PAUSE, ReservedVolumes},
     keeping::Kept,
     restic::{Restic, Run},
 };
@@ -35,6 +38,25 @@ use super::{
     wire::{self, Request},
 };
 
+/// How long a copy waits while a backup reads the same volumes.
+const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// A snapshot that has paused its tasks for as long as it may, and has failed. The next one would probably do the same.
+/// So there is none for a while, unless a user allows a longer pause.
+#[derive(Clone)]
+pub(super) struct LongPause {
+    failure: CopyFailure,
+    pause_max: Duration,
+    at: Instant,
+    /// This doubles with each failure.
+    wait: Duration,
+}
+
+impl LongPause {
+    const WAIT_MIN: Duration = Duration::from_secs(600);
+    const WAIT_MAX: Duration = Duration::from_secs(6 * 3_600);
+}
+
 /// Does a job of the peer.
 pub(super) async fn work(shared: &Shared, job: &SnapshotJob) -> SnapshotResult {
     match &job.work {
@@ -42,13 +64,45 @@ pub(super) async fn work(shared: &Shared, job: &SnapshotJob) -> SnapshotResult {
             keeper,
             previous,
             settings,
-        } => take(shared, job, *keeper, previous.as_deref(), settings).await,
+        } => {
+            let last = locked(&shared.long_pauses).get(&job.slot).cloned();
+            let last = last.filter(|last| last.pause_max == settings.pause_max);
+            if let Some(last) = last.as_ref().filter(|last| last.at.elapsed() < last.wait) {
+                return Err(last.failure.clone());
+            }
+            let taken = take(shared, job, *keeper, previous.as_deref(), settings).await;
+            match &taken {
+                Err(failure) if failure.reason.starts_with(LONG_PAUSE) => {
+                    let wait = last.map_or(LongPause::WAIT_MIN, |last| {
+                        (last.wait * 2).min(LongPause::WAIT_MAX)
+                    });
+                    let pause = LongPause {
+                        failure: failure.clone(),
+                        pause_max: settings.pause_max,
+                        at: Instant::now(),
+                        wait,
+                    };
+                    locked(&shared.long_pauses).insert(job.slot.clone(), pause);
+                }
+                Ok(_) => drop(locked(&shared.long_pauses).remove(&job.slot)),
+                Err(_) => {}
+            }
+            taken
+        }
         SnapshotWork::Restore { keeper, snapshot } => {
             fetch_copy(shared, *keeper, snapshot, &job.volumes).await?;
-            restoring::place(shared, &job.slot, &job.volumes).await
+            restoring::place(
+                shared,
+                &job.slot,
+                repository::split(snapshot)?.1,
+                &job.volumes,
+            )
+            .await?;
+            Ok(restoring::last_aside(shared, &job.slot))
         }
         SnapshotWork::SetAside => {
-            restoring::set_aside(shared, &job.slot, &job.volumes, false).await
+            restoring::set_aside(shared, &job.slot, &job.volumes, false).await?;
+            Ok(restoring::last_aside(shared, &job.slot))
         }
     }
 }
@@ -85,7 +139,11 @@ async fn take(
         .iter()
         .map(|one| one.volume.name.clone())
         .collect();
-    let subject = Subject::reserve(shared, &names).await?;
+    let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+    subject
+        .volumes
+        .iter()
+        .for_each(|(_, data)| restoring::note_copied(data));
     let kept: Kept = wire::ask(
         shared,
         keeper,
@@ -110,7 +168,8 @@ async fn take(
             (now.bytes + SPARE_BYTES).div_ceil(1 << 20),
         );
         return Err(CopyFailure::lasting(format!(
-            "it has {free} MiB free on its disk, but needs {needed} MiB"
+            "{} has {free} MiB free on its disk, but needs {needed} MiB",
+            shared.name_of(keeper)
         )));
     }
     let repository = shared.copies_on(keeper, &name)?;

@@ -1,7 +1,7 @@
 //! Runs restic, and connects it to a repository on another node.
 //!
 //! restic reaches such a repository through a port of the loopback interface. Every local user can connect to that port,
-//! so each run has a random password.
+//! so the agent turns other users away, and each run has a random password.
 
 use std::{
     io,
@@ -352,6 +352,24 @@ fn explain(errors: &str) -> String {
     }
 }
 
+/// Whether a connection comes from a process of this user. Other users could keep all connections busy.
+fn is_own_user(connection: &TcpStream) -> bool {
+    let Ok(ports) = connection
+        .peer_addr()
+        .and_then(|peer| Ok([peer.port(), connection.local_addr()?.port()]))
+    else {
+        return false;
+    };
+    let [from, to] = ports.map(|port| format!(":{port:04X}"));
+    let user = nix::unistd::geteuid().to_string();
+    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap_or_default();
+    sockets.lines().any(|line| {
+        // The fields begin with a number, the two addresses and the state. The eighth is the user.
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        matches!(fields[..], [_, local, remote, "01", _, _, _, owner, ..] if local.ends_with(&from) && remote.ends_with(&to) && owner == user)
+    })
+}
+
 /// Carries restic's connections to a node. Returns when the node can't be reached.
 async fn forward(
     shared: &Shared,
@@ -376,7 +394,7 @@ async fn forward(
     loop {
         tokio::select! {
             accepted = listener.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
-                Ok((connection, _)) => carried.push(carry(connection)),
+                Ok((connection, _)) => carried.extend(is_own_user(&connection).then(|| carry(connection))),
                 Err(_) => sleep(Duration::from_millis(100)).await,
             },
             Some(ended) = carried.next() => if let Err(failure) = ended { return failure },

@@ -2,12 +2,12 @@
 //!
 //! The files are first restored into a volume with a temporary name, and verified. Then they get the real name.
 
-use std::{collections::HashMap, fs, io};
+use std::{collections::HashMap, fs, io, path::Path, time::Duration};
 
 use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
 
 use super::{
-    capturing::Subject,
+    capturing::ReservedVolumes,
     keeping,
     restic::{Restic, Run},
 };
@@ -19,9 +19,26 @@ use crate::{
         files::{self, SPARE_BYTES},
         receiving::swap,
         repository::{self, ASIDE, Repository},
+        reservation::Reservation,
         survey::PARTIAL_LABEL,
     },
 };
+
+/// The file in a partial copy with the id of its snapshot, once that is complete and verified.
+const FETCHED: &str = ".fetched";
+/// The file beside the data of a volume that has had copies.
+const COPIED: &str = "shoal-copied";
+/// How long a restore waits for other work with the same volumes.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Notes that a volume has the data of a slot with copies. If Shoal has not created the volume, no label says so.
+pub(super) fn note_copied(data: &Path) {
+    let note = data.with_file_name(COPIED);
+    if !note.exists() {
+        // If the disk is full, the next snapshot tries again.
+        let _ = fs::write(note, "");
+    }
+}
 
 /// The name of the volume in which a restore collects the files of all its volumes.
 fn partial_name(volumes: &[SavedVolume]) -> String {
@@ -51,6 +68,7 @@ pub(in crate::storage) async fn fetch(
             "the id of the snapshot is not valid".to_owned(),
         ));
     }
+    let _alone = Reservation::of(shared, std::slice::from_ref(&name), WAIT_MAX).await?;
     // This fails if no earlier attempt has left files.
     let _ = shared.engine.remove_volume(&name).await;
     let size = restic
@@ -106,6 +124,7 @@ pub(in crate::storage) async fn fetch(
                 missing.volume.name
             )));
         }
+        fs::write(partial.data.join(FETCHED), id).map_err(failure)?;
         let folder = partial.data.clone();
         files::blocking(move || files::flush(&folder))
             .await
@@ -118,13 +137,25 @@ pub(in crate::storage) async fn fetch(
     restored
 }
 
-/// Gives the fetched volumes their real names. Returns the last snapshot that was set aside for the slot.
+/// Gives the volumes that were fetched from the snapshot with this id their real names. Returns the snapshot with the data
+/// that they replace, if there is any.
 pub(in crate::storage) async fn place(
     shared: &Shared,
     slot: &str,
+    id: &str,
     volumes: &[SavedVolume],
 ) -> SnapshotResult {
+    let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
     let partial = shared.existing(&partial_name(volumes)).await?;
+    if fs::read_to_string(partial.data.join(FETCHED))
+        .ok()
+        .as_deref()
+        != Some(id)
+    {
+        return Err(CopyFailure::interruption(
+            "another restore of the same volumes has come in between".to_owned(),
+        ));
+    }
     for name in volumes.iter().map(|one| &one.volume.name) {
         // Even a container that only reads would keep the replaced folder.
         check_unused(shared, name, true).await?;
@@ -170,11 +201,9 @@ async fn check_unused(
 }
 
 /// Whether a volume has files that may exist nowhere else. A copy that a move has sent counts, because the sender may have
-/// handed the data over. A copy that a move has left counts only if it will be replaced.
+/// handed the data over. An outdated copy on a move's source counts only if a restore will replace it.
 async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bool> {
-    let changed_at = files::usage(&volume.data, std::time::Duration::MAX)
-        .await?
-        .changed_at;
+    let changed_at = files::usage(&volume.data, Duration::MAX).await?.changed_at;
     let mark = CopyMark::of(&volume.data);
     let is_copy = mark
         .is_some_and(|mark| mark.is_saved || (mark.sent_by.is_none() && !will_replace))
@@ -182,8 +211,8 @@ async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bo
     Ok(!is_copy && fs::read_dir(&volume.data)?.next().is_some())
 }
 
-/// Stores a snapshot of those volumes on this machine that have data of their own, and marks them as copies. Returns the
-/// last such snapshot of the slot. `will_replace`: also count volumes that Shoal has created for another service or not
+/// Stores a snapshot of those volumes on this machine that have data of their own, and marks them as copies. Returns that
+/// snapshot. `will_replace`: also count volumes that Shoal has created for another service or not
 /// at all.
 pub(super) async fn set_aside(
     shared: &Shared,
@@ -202,7 +231,8 @@ pub(super) async fn set_aside(
         let found = found.filter(|found| {
             will_replace
                 || found.labels.contains_key(SERVICE_LABEL)
-                || found.labels.contains_key("shoal.copies")
+                || found.data.with_file_name(COPIED).exists()
+                || CopyMark::of(&found.data).is_some()
         });
         if let Some(found) = found
             && has_own_data(&found, will_replace)
@@ -214,14 +244,29 @@ pub(super) async fn set_aside(
         }
     }
     if own.is_empty() {
-        return Ok(last_aside(shared, slot));
+        return Ok(None);
     }
     let name = format!("{}/{slot}{ASIDE}", shared.current_key().await?);
     let repository = shared.copies_on(shared.me(), &name)?;
     let restic = Restic(shared, &repository);
-    restic.create().await?;
     let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();
-    let subject = Subject::reserve(shared, &names).await?;
+    let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+    let (free, bytes) = (
+        keeping::kept(shared, &name)?.free_bytes,
+        subject.fingerprint().await?.bytes,
+    );
+    if free < bytes.saturating_add(SPARE_BYTES) {
+        let (me, free, needed) = (
+            shared.own_name(),
+            free >> 20,
+            (bytes + SPARE_BYTES).div_ceil(1 << 20),
+        );
+        return Err(CopyFailure::lasting(format!(
+            "{me} has {free} MiB free on its disk, but needs {needed} MiB to keep the present data of {}",
+            names.join(", ")
+        )));
+    }
+    restic.create().await?;
     let (id, _) = subject
         .capture(restic, &Care::of(None, Default::default()), &[])
         .await?;
@@ -232,7 +277,8 @@ pub(super) async fn set_aside(
     Ok(Some(format!("{name}/{id}")))
 }
 
-fn last_aside(shared: &Shared, slot: &str) -> Option<String> {
+/// The last snapshot on this machine with data of a slot that a restore has replaced.
+pub(super) fn last_aside(shared: &Shared, slot: &str) -> Option<String> {
     let mut names = keeping::names(shared).into_iter().rev();
     let name = names.find(|name| name.ends_with(&format!("/{slot}{ASIDE}")))?;
     let id = repository::ids_in(&shared.copies_folder().join(&name)).pop()?;

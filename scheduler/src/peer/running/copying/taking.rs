@@ -42,7 +42,7 @@ struct Round {
     job: Option<(Ticket, NodeId, CopyRecord)>,
     number: u64,
     /// Whether the command before the snapshots has run.
-    is_prepared: bool,
+    has_run_command: bool,
     /// The first failure.
     trouble: Option<String>,
 }
@@ -101,7 +101,7 @@ impl Round {
             served: Vec::new(),
             job: None,
             number: numbers.max().unwrap_or(0).saturating_add(1),
-            is_prepared: false,
+            has_run_command: false,
             trouble: None,
         }
     }
@@ -139,7 +139,7 @@ impl Round {
             keeper,
             previous: previous.map(|(_, record)| record.snapshot.clone()),
             settings: Copies {
-                before: settings.before.clone().filter(|_| !self.is_prepared),
+                before: settings.before.clone().filter(|_| !self.has_run_command),
                 ..settings.clone()
             },
         };
@@ -177,7 +177,7 @@ impl Round {
         let Some(snapshot) = snapshot else {
             return;
         };
-        self.is_prepared = true;
+        self.has_run_command = true;
         for slot in &group.slots {
             let copy = CopyRecord {
                 snapshot: snapshot.clone(),

@@ -1,0 +1,49 @@
+//! Lets only one snapshot or restore at a time work with a volume.
+
+use std::time::{Duration, Instant};
+
+use shoal_scheduler::volume::CopyFailure;
+
+use super::{Shared, locked};
+
+/// The volumes are free again when this is dropped.
+pub(super) struct Reservation<'a> {
+    shared: &'a Shared,
+    names: Vec<String>,
+}
+
+impl<'a> Reservation<'a> {
+    /// Waits until the volumes are free, for at most `limit`.
+    pub(super) async fn of(
+        shared: &'a Shared,
+        names: &[String],
+        limit: Duration,
+    ) -> Result<Self, CopyFailure> {
+        let reserve = || {
+            let mut reserved = locked(&shared.reserved);
+            let is_free = !names.iter().any(|name| reserved.contains(name));
+            reserved.extend(names.iter().filter(|_| is_free).cloned());
+            is_free
+        };
+        let started = Instant::now();
+        while !reserve() {
+            if started.elapsed() > limit {
+                let (names, me) = (names.join(", "), shared.own_name());
+                return Err(CopyFailure::interruption(format!(
+                    "another backup, copy or restore of {names} is under way on {me}"
+                )));
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        Ok(Self {
+            shared,
+            names: names.to_vec(),
+        })
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        locked(&self.shared.reserved).retain(|name| !self.names.contains(name));
+    }
+}
