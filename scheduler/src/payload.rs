@@ -276,6 +276,8 @@ pub struct VolumeMove {
 pub struct Restore {
     /// Grows with each restore. If nodes have recorded different homes, the one with the highest generation counts.
     pub generation: u64,
+    /// The generation of the last restore that a user has ordered. Older copies have data that the user has rejected.
+    pub first_generation: u64,
     /// When the restored snapshot was taken, in milliseconds since 1970.
     pub taken_at: u64,
     /// When it was restored, in milliseconds since 1970.

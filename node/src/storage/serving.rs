@@ -120,6 +120,7 @@ pub(super) async fn serve(
             Ok(Request::OpenSecret { secret }) => {
                 wire::answer(send, &creating::open_here(shared, secret)).await
             }
+            Ok(Request::CreateKey) => wire::answer(send, &shared.create_key().await).await,
             Ok(Request::Job(job)) => wire::answer(send, &job.run(shared).await).await,
             Ok(Request::Discard) => {
                 // After an error, the answer fails, too.

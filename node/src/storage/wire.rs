@@ -63,6 +63,8 @@ pub(super) enum Request {
     },
     /// Tell what one of the repositories for copies has. Answer: `Kept`.
     Kept { repository: String },
+    /// Create the key for copies, unless there is one. Answer: its id.
+    CreateKey,
     /// Delete the old snapshots of such a repository, except those with these ids. The answer is empty.
     Tidy {
         repository: String,

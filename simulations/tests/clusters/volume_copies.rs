@@ -181,6 +181,40 @@ fn if_a_machine_can_not_restore_a_copy_the_next_one_does() {
 }
 
 #[test]
+fn a_copy_from_before_the_restore_by_a_user_is_not_restored() {
+    let mut world = with(&[DB], &[("every", "1h")], 3, 9);
+    let order = Order::RecordRestore {
+        service: copies(&mut world, 0).service,
+        slot: shoal_scheduler::task::Slot::Number(1),
+        node: world.machines[0].id(),
+        volumes: vec!["data".to_owned()],
+        taken_at: Duration::ZERO,
+    };
+    ordered(&mut world, 0, order);
+    world.cut_power(0);
+    pass(&mut world, SECOND * 60);
+    assert_eq!(places(&world), [0; 0]);
+}
+
+#[test]
+fn after_the_removal_of_its_machine_a_slot_without_any_copy_starts_elsewhere() {
+    let mut world = World::cluster(4, Profile::Lan, 10);
+    world.runtime.copy = SECOND * 9_999..=SECOND * 9_999;
+    let spec_json = spec(DB, &[]).to_string();
+    ordered(&mut world, 0, Order::CreateService { spec_json });
+    pass(&mut world, SECOND * 60);
+    let home = places(&world)[0];
+    let node = world.machines[home].id();
+    world.cut_power(home);
+    ordered(
+        &mut world,
+        (home + 1) % 4,
+        Order::RemoveNode { node, force: true },
+    );
+    assert!(until(&mut world, SECOND * 60, |world| world.runs_exactly(DB, 1)));
+}
+
+#[test]
 fn unchanged_volumes_get_no_new_snapshots_and_no_entries() {
     let mut world = with(&[DB], &[], 3, 7);
     let before = view(&mut world, 0).desired_root;
@@ -215,6 +249,11 @@ fn a_volume_that_becomes_shared_keeps_its_files_and_its_clients_need_no_lease() 
     );
     assert_eq!(world.running_tasks("data.shared")[0].0, 0);
     assert!(writes(&world, 0).starts_with(&before));
+    assert_eq!(
+        view(&mut world, 0).homes.len(),
+        1,
+        "only the server has a home"
+    );
     world.cut_power(0);
     pass(&mut world, SECOND * 60);
     let new = world.running_tasks("data.shared")[0].0;

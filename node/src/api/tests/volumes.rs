@@ -44,12 +44,12 @@ async fn a_volume_of_the_former_spec_is_kept_until_an_update_gives_up_the_rollba
 }
 
 #[tokio::test]
-async fn a_volume_of_another_machine_is_not_found_but_the_message_names_the_machine() {
+async fn a_volume_that_a_slot_needs_on_another_machine_is_not_removed() {
     let fixture = Fixture::new();
     let refused = fixture.delete("/volumes/far").await;
-    assert_eq!(refused.status, 404);
+    assert_eq!(refused.status, 409);
     let words = refused.message();
-    assert!(words.contains("on host2: type the command"), "{words}");
+    assert!(words.contains("volume far holds the data of"), "{words}");
     assert_eq!(fixture.delete("/volumes/other").await.status, 404);
 }
 

@@ -46,6 +46,17 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
     let (repository, _) = args.repository.read(session).await?;
     let mut contents = choose(session, &repository, args.backup.as_deref()).await?;
     select(session, &mut contents, &args.services)?;
+    if let Some(spec) = contents.services.iter().find(|spec| {
+        contents
+            .without_data
+            .iter()
+            .any(|name| spec["Name"] == *name)
+    }) {
+        return Err(CliError::failed(harmless(&format!(
+            "the backup lacks volumes of service {}. Use another backup, or name the other services with --service",
+            spec.text("/Name")
+        ))));
+    }
     check_existing(session, &contents, args.force).await?;
     let machines = restoring::machines(session).await?;
     let only = args
@@ -242,6 +253,18 @@ async fn check_existing(
     contents: &Contents,
     force: bool,
 ) -> Result<(), CliError> {
+    for volume in contents.parts.iter().flat_map(|part| &part.volumes) {
+        let (name, server) = (
+            &volume.volume.name,
+            ServiceSpec::server_of(&volume.volume.name),
+        );
+        if volume.volume.service != server && restoring::service(session, &server).await?.is_some()
+        {
+            return Err(CliError::failed(harmless(&format!(
+                "volume {name} is shared now, but was not when the backup was made. Remove its services and the volume first"
+            ))));
+        }
+    }
     let mut existing = Vec::new();
     for name in contents.services.iter().map(|spec| spec.text("/Name")) {
         let Some(service) = restoring::service(session, name).await? else {

@@ -2,7 +2,7 @@
 
 mod moving;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -159,7 +159,7 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
         };
         let bytes = volume["Bytes"].as_u64();
         row([
-            ("Name", volume.text("/Name").to_owned()),
+            ("Name", super::snapshot::name_of(volume)),
             ("Node", volume.text("/Node").to_owned()),
             ("Service", service),
             ("Size", bytes.map_or_else(|| "-".to_owned(), size::show)),
@@ -169,15 +169,19 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
         ])
     });
     args.print(&mut session.out, &LAYOUT, rows.collect())?;
-    let aside = volumes
-        .iter()
-        .flat_map(|volume| volume.list("/Copies/SetAside"));
-    let aside: BTreeSet<_> = aside
-        .map(|one| (one.text("/ID"), one.text("/Node")))
-        .collect();
-    for (id, node) in aside.into_iter().filter(|_| args.is_table()) {
+    let aside = volumes.iter().flat_map(|volume| {
+        let snapshots = volume.list("/Copies/SetAside").iter();
+        snapshots.map(|one| {
+            (
+                one.text("/ID"),
+                (one.text("/Node"), volume.text("/Service")),
+            )
+        })
+    });
+    let aside: BTreeMap<_, _> = aside.collect();
+    for (id, (node, service)) in aside.into_iter().filter(|_| args.is_table()) {
         session.out.note(&harmless(&format!(
-            "warning: a restore has replaced data that {node} had, which may be newer. To go back to it: shoal snapshot \
+            "warning: a restore has replaced data that {node} had of {service}, which may be newer. To go back to it: shoal snapshot \
              restore {id}. To delete it: shoal snapshot rm {id}"
         )))?;
     }

@@ -24,6 +24,8 @@ pub(crate) struct Contents {
     pub(crate) parts: Vec<Part>,
     /// What the backup lacks because something has failed, for users.
     pub(crate) missing: Vec<String>,
+    /// The names of the services whose volumes are among these.
+    pub(crate) without_data: Vec<String>,
     /// The volumes that no backup can have, for users.
     pub(crate) left_out: Vec<String>,
 }

@@ -283,6 +283,9 @@ pub(in crate::storage) async fn create(
                 contents.parts.push(part.1);
             }
             Err(failure) => {
+                contents
+                    .without_data
+                    .extend(part.1.slots.iter().map(|(service, _)| service.clone()));
                 let names: Vec<&str> = part
                     .1
                     .volumes

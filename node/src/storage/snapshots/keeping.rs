@@ -47,6 +47,10 @@ pub(in crate::storage) struct Kept {
 
 pub(in crate::storage) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
+    // If the creation of a repository was interrupted, its key would be in the way.
+    if !path.join("config").exists() && repository::ids_in(&path).is_empty() {
+        let _ = fs::remove_dir_all(path.join("keys"));
+    }
     let mut free = path.ancestors().map(files::free_bytes);
     Ok(Kept {
         exists: path.join("config").exists(),
@@ -62,7 +66,9 @@ pub(super) fn names(shared: &Shared) -> Vec<String> {
         let slots = repository::entries(&folder.join(&key)).into_iter();
         slots.map(move |slot| format!("{key}/{slot}"))
     });
-    names.collect()
+    names
+        .filter(|name| folder.join(name).join("config").exists())
+        .collect()
 }
 
 /// The snapshots on this machine, and why some repositories can't be read. `service`: only those of this service.

@@ -1,6 +1,6 @@
 //! The key with which restic encrypts copies. It is a secret of the cluster, which the first copy creates.
 //!
-//! Two nodes may create a key at the same time. So the name of each repository begins with the id of its key.
+//! Each side of a partition may create a key. So the name of each repository begins with the id of its key.
 
 use std::time::Duration;
 
@@ -13,7 +13,14 @@ use shoal_scheduler::{
 use tokio::time::timeout;
 
 use crate::storage::repository::{Folder, ID_LENGTH, Location, Repository};
-use crate::{entropy, storage::Shared, vault};
+use crate::{
+    entropy,
+    storage::{
+        Shared,
+        wire::{self, Request},
+    },
+    vault,
+};
 
 const CREATION_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -28,15 +35,40 @@ pub(super) fn keys(view: &ClusterView) -> impl Iterator<Item = (String, &FileVie
     keys.map(|secret| (short(secret.id), secret))
 }
 
+/// The id of the first key that a node can open.
+fn first(view: &ClusterView) -> Option<String> {
+    let found = keys(view).find(|(_, secret)| !secret.readers.is_empty());
+    found.map(|(id, _)| id)
+}
+
 impl Shared {
-    /// The id of the key for new repositories. Creates a key if there is none that a node can open.
+    /// The id of the key for new repositories. If there is none, the leader creates it, so that usually only one node does.
     pub(super) async fn current_key(&self) -> Result<String, CopyFailure> {
+        let mut views = self.view.clone();
+        let view = views.borrow().clone();
+        let leader = view
+            .leader()
+            .filter(|leader| *leader != self.me() && first(&view).is_none());
+        if let Some(leader) = leader {
+            let asked = async {
+                wire::ask::<String>(self, leader, &Request::CreateKey)
+                    .await
+                    .ok()?;
+                views
+                    .wait_for(|view| first(view).is_some())
+                    .await
+                    .ok()
+                    .map(drop)
+            };
+            // If that fails, this node creates a key.
+            let _ = timeout(CREATION_TIME_MAX, asked).await;
+        }
+        self.create_key().await
+    }
+
+    /// Creates a key, unless there is one that a node can open. Returns its id.
+    pub(in crate::storage) async fn create_key(&self) -> Result<String, CopyFailure> {
         let _alone = self.creating_key.lock().await;
-        let first = |view: &ClusterView| {
-            keys(view)
-                .find(|(_, secret)| !secret.readers.is_empty())
-                .map(|(id, _)| id)
-        };
         let mut views = self.view.clone();
         let view = views.borrow().clone();
         if let Some(id) = first(&view) {

@@ -6,6 +6,7 @@
 
 mod btrfs;
 pub(super) mod capturing;
+mod forwarding;
 pub(super) mod keeping;
 mod keys;
 mod rest;

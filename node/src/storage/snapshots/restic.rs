@@ -8,29 +8,20 @@ use std::{
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Stdio,
-    time::Duration,
 };
 
+use super::forwarding::forward;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
-use futures_util::{StreamExt, stream::FuturesUnordered};
 use serde::Deserialize;
-use shoal_membership::NodeId;
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional, join},
-    net::{TcpListener, TcpStream},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    net::TcpListener,
     process::{ChildStderr, Command},
-    time::sleep,
 };
 
-use crate::storage::repository::{Folder, ID_LENGTH, Location, Repository};
-use crate::{
-    entropy,
-    storage::{
-        Shared,
-        wire::{Call, Request},
-    },
-};
+use crate::storage::repository::{ID_LENGTH, Location, Repository};
+use crate::{entropy, storage::Shared};
 
 /// Runs restic with a lower priority than the agent and the tasks.
 const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 19 restic "$@""#;
@@ -43,7 +34,6 @@ const MISSING: i32 = 127;
 /// restic's exit status if a snapshot lacks files that it could not read.
 const INCOMPLETE: i32 = 3;
 const OUTPUT_BYTES_MAX: u64 = 256 << 20;
-const CONNECTIONS_MAX: usize = 12;
 
 /// One run of restic.
 #[derive(Clone, Default)]
@@ -349,55 +339,5 @@ fn explain(errors: &str) -> String {
             format!("the repository is damaged: examine it with restic check ({words})")
         }
         _ => format!("restic: {words}"),
-    }
-}
-
-/// Whether a connection comes from a process of this user. Other users could keep all connections busy.
-fn is_own_user(connection: &TcpStream) -> bool {
-    let Ok(ports) = connection
-        .peer_addr()
-        .and_then(|peer| Ok([peer.port(), connection.local_addr()?.port()]))
-    else {
-        return false;
-    };
-    let [from, to] = ports.map(|port| format!(":{port:04X}"));
-    let user = nix::unistd::geteuid().to_string();
-    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap_or_default();
-    sockets.lines().any(|line| {
-        // The fields begin with a number, the two addresses and the state. The eighth is the user.
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        matches!(fields[..], [_, local, remote, "01", _, _, _, owner, ..] if local.ends_with(&from) && remote.ends_with(&to) && owner == user)
-    })
-}
-
-/// Carries restic's connections to a node. Returns when the node can't be reached.
-async fn forward(
-    shared: &Shared,
-    listener: &TcpListener,
-    to: NodeId,
-    folder: &Folder,
-    authorization: &str,
-) -> CopyFailure {
-    let carry = async |mut connection: TcpStream| {
-        let request = Request::Rest {
-            folder: folder.clone(),
-            authorization: authorization.to_owned(),
-        };
-        let mut call = Call::open(shared, to, &request).await?;
-        call.answer::<()>().await?;
-        let _ = connection.set_nodelay(true);
-        // restic opens another connection if this one breaks.
-        let _ = copy_bidirectional(&mut connection, &mut join(call.recv, call.send)).await;
-        Ok(())
-    };
-    let mut carried = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
-                Ok((connection, _)) => carried.extend(is_own_user(&connection).then(|| carry(connection))),
-                Err(_) => sleep(Duration::from_millis(100)).await,
-            },
-            Some(ended) = carried.next() => if let Err(failure) = ended { return failure },
-        }
     }
 }

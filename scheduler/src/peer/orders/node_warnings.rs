@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use shoal_membership::NodeId;
 
+use super::volume::copies::has_copies;
 use crate::{
     peer::knowledge::{Desired, desired::files::File},
-    reconcile::SlotKey,
     registry::{Key, kind},
     sites::SiteSecret,
     spec::{DataPolicy, FileKind},
@@ -113,7 +113,7 @@ pub(super) fn data_held_by(desired: &Desired, node: &NodeId) -> Option<String> {
     let id = node.to_string();
     let homes = desired.catalog.homes();
     let held = homes.filter(|(_, home)| home.node == id);
-    let (copied, lost): (Vec<_>, Vec<_>) = held.partition(|(slot, _)| gets_copies(desired, slot));
+    let (copied, lost): (Vec<_>, Vec<_>) = held.partition(|(slot, _)| has_copies(desired, slot));
     let [copied, lost] = [copied, lost].map(|homes| {
         let volumes: BTreeSet<String> = homes.iter().map(|(_, home)| home.volume.clone()).collect();
         list(volumes.into_iter().collect(), NAMES_MAX)
@@ -133,11 +133,6 @@ pub(super) fn data_held_by(desired: &Desired, node: &NodeId) -> Option<String> {
         .reduce(|lost, copied| format!("{lost}. {copied}"))
 }
 
-fn gets_copies(desired: &Desired, slot: &SlotKey) -> bool {
-    let service = desired.catalog.services().get(&slot.0);
-    service.is_some_and(|one| one.spec.copies().is_some())
-}
-
 /// The slots that can't run without this node, because it has their only data. Each has the name of a volume. `None`:
 /// there are none.
 pub(super) fn slots_with_data_on(desired: &Desired, node: &NodeId) -> Option<String> {
@@ -148,7 +143,7 @@ pub(super) fn slots_with_data_on(desired: &Desired, node: &NodeId) -> Option<Str
         let spec = &catalog.services().get(&service)?.spec;
         let volume = home.volumes().find(|name| is_mounted(spec, name))?;
         let waits = spec.data_policy() == DataPolicy::Home;
-        let older = if gets_copies(desired, &(service, slot)) {
+        let older = if has_copies(desired, &(service, slot)) {
             ", whose copies may be older"
         } else {
             ""

@@ -200,6 +200,7 @@ fn add_volumes(
         draft.writes.extend(server.writes);
         draft.warnings.extend(server.warnings);
     }
+    draft.writes.extend(volume::without_shared(desired, spec));
     if spec.served_volume().is_none() {
         draft
             .warnings

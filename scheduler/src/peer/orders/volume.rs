@@ -199,6 +199,29 @@ fn without_volumes(
     }
 }
 
+/// The writes that take the shared volumes of a service from its own homes, and from those of removed services. The
+/// files stay on their machines. Only the volume's server has a home with it from now on.
+pub(super) fn without_shared(desired: &Desired, spec: &ServiceSpec) -> Vec<(Key, Option<Vec<u8>>)> {
+    let catalog = &desired.catalog;
+    let is_shared = |source: &str| {
+        let mut mounts = spec.container().mounts.iter();
+        mounts.any(|mount| mount.is_shared() && mount.source == source)
+    };
+    let own = catalog
+        .homes()
+        .filter(|(_, home)| home.service == spec.name);
+    let own = own.map(|(slot, home)| (catalog.data_slot(&slot), home));
+    let left = catalog.left_homes().map(|(slot, home)| (*slot, home));
+    // A new server continues with the home of a removed one.
+    let left = left.filter(|(_, home)| home.service != ServiceSpec::server_of(&home.volume));
+    let homes = own
+        .chain(left)
+        .filter(|(_, home)| home.volumes().any(|name| is_shared(name)));
+    homes
+        .flat_map(|(slot, home)| without_volumes(desired, &slot, home, is_shared))
+        .collect()
+}
+
 /// The slot's name for users, such as `db.1`.
 pub(in crate::peer) fn slot_for_people(desired: &Desired, slot: &SlotKey) -> String {
     let service = desired.catalog.services().get(&slot.0);

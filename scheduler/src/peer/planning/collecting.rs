@@ -18,6 +18,7 @@ use crate::{
     peer::{
         Knowledge,
         knowledge::{Clock, Desired, Nodes},
+        orders::volume::copies,
     },
     placement::{self, RunningSlot, RunningSlots},
     reconcile::SlotKey,
@@ -155,12 +156,10 @@ fn placement_homes(desired: &Desired) -> BTreeMap<SlotKey, placement::Home> {
             let known = desired.catalog.member(&node);
             let hostname = known
                 .map(|node| node.facts.hostname.clone())
-                .unwrap_or_else(|| "a removed node".to_owned());
+                .unwrap_or_default();
             let volume = home.volume.clone();
             // If the node was removed, a slot with copies waits until one is restored.
-            let service = desired.catalog.services().get(&slot.0);
-            let on_roster =
-                known.is_some() || service.is_some_and(|one| one.spec.copies().is_some());
+            let on_roster = known.is_some() || copies::has_copies(desired, &slot);
             Some((
                 slot,
                 placement::Home {

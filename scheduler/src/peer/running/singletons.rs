@@ -16,7 +16,7 @@ use crate::{
     peer::{
         Effect, Knowledge, Outbox,
         knowledge::{Leased, leased::lease_of},
-        orders::volume::group::Group,
+        orders::volume::{copies::has_copies, group::Group},
     },
     reconcile::LocalTask,
     spec::ServiceSpec,
@@ -146,16 +146,23 @@ impl Running {
     /// The leases of the slots that write to the same volumes as a task. Fails if another node has restored the volumes
     /// while the task waited.
     fn companions_of(&self, known: &Knowledge, id: TaskId) -> Result<Vec<ServiceId>, Missing> {
-        let has_copies = self
+        let gets_copies = self
             .specs
             .get(&id)
             .is_some_and(|spec| spec.copies().is_some());
-        let task = known.tasks.own.get(&id).filter(|_| has_copies);
+        let task = known.tasks.own.get(&id).filter(|_| gets_copies);
         let Some(group) = task.and_then(|task| Group::of(&known.desired, &task.slot_key()).ok())
         else {
             return Ok(Vec::new());
         };
         if group.from != known.me() {
+            // The data was on a node that was removed, and has no copy.
+            let mut slots = group.slots.iter();
+            if known.desired.catalog.member(&group.from).is_none()
+                && !slots.any(|slot| has_copies(&known.desired, slot))
+            {
+                return Ok(Vec::new());
+            }
             let home = known.desired.name_for_people(&group.from);
             return Err(Missing::anywhere(format!(
                 "preparing; waits because its data is on {home}"

@@ -6,7 +6,10 @@ use shoal_membership::NodeId;
 
 use crate::{
     payload::VolumeHome,
-    peer::{Knowledge, orders::volume::copies},
+    peer::{
+        Knowledge,
+        orders::volume::{copies, group::Group},
+    },
     reconcile::SlotKey,
     spec::quantity,
     view::{ClusterView, CopiesView, NodeStatus, RestoreView, SnapshotView, harmless, utc},
@@ -41,6 +44,12 @@ pub(in crate::peer) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
             .find(|one| (one.service, one.slot) == slot);
         if let Some((pending, settings)) = pending.zip(settings).filter(|_| is_gone) {
             let outlook = outlook(known, &copies, settings.restore_after);
+            if copies
+                .home
+                .is_none_or(|node| catalog.member(&node).is_none())
+            {
+                "waits for its data, whose machine was removed".clone_into(&mut pending.reason);
+            }
             // With a copy, nobody should be advised to start without the data.
             let advice = pending
                 .reason
@@ -113,15 +122,26 @@ fn outlook(known: &Knowledge, copies: &CopiesView, restore_after: Option<Duratio
         return "no machine that is up has a copy".to_owned();
     };
     let (id, at) = (&copy.id, utc(copy.taken_at));
-    match (copies.troubles.first(), restore_after) {
+    let slot = (copies.service, copies.slot);
+    let targets = Group::of(&known.desired, &slot)
+        .map(|group| group.targets(&known.desired, &known.placing, &slot));
+    let obstacle = targets
+        .ok()
+        .filter(|(targets, _)| targets.is_empty())
+        .map(|(_, obstacle)| {
+            let obstacle = obstacle.map_or(
+                "no other manager that is up may run the task".to_owned(),
+                |(_, words)| words,
+            );
+            format!("the copy of {at} can't be restored: {obstacle}")
+        });
+    match (obstacle.as_ref().or(copies.troubles.first()), restore_after) {
         (Some(trouble), _) => trouble.clone(),
         (None, None) => format!("to restore the copy of {at}: shoal snapshot restore {id}"),
         (None, Some(after)) => {
             let after =
                 quantity::duration_text(i64::try_from(after.as_nanos()).unwrap_or(i64::MAX));
-            format!(
-                "after {after}, the copy of {at} is restored, if most voters are up and another manager may run the task"
-            )
+            format!("after {after}, the copy of {at} is restored, if most voters are up")
         }
     }
 }

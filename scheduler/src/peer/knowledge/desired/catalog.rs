@@ -242,6 +242,12 @@ impl Catalog {
                 kind::VOLUME_COPY => {
                     if let Some(slot) = slot_of_name(&key.name) {
                         self.copies.refresh(registry, key, slot);
+                        // If the home was removed, the plan depends on whether there is a copy.
+                        let home = self
+                            .homes
+                            .get(&slot)
+                            .and_then(|home| home.node.parse().ok());
+                        touched.services |= home.is_some_and(|node| self.member(&node).is_none());
                     }
                 }
                 kind::NETWORK => self.refresh_network(registry, key),

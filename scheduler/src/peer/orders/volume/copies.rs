@@ -61,9 +61,17 @@ pub(in crate::peer) fn copies_of<'a>(
         .of(&catalog.data_slot(slot), CopyTopic::Kept);
     let kept =
         kept.filter(|(node, one)| one.first_used_at == data && catalog.member(node).is_some());
-    let mut kept: Vec<_> = kept.collect();
+    let restore = catalog.home(slot).and_then(|home| home.restore.as_ref());
+    let first = restore.map_or(0, |restore| restore.first_generation);
+    let mut kept: Vec<_> = kept.filter(|(_, one)| one.generation >= first).collect();
     kept.sort_by_key(|(_, record)| Reverse(record.age_key()));
     kept
+}
+
+/// Whether a slot gets copies, and a member has one.
+pub(in crate::peer) fn has_copies(desired: &Desired, slot: &SlotKey) -> bool {
+    let service = desired.catalog.services().get(&slot.0);
+    service.is_some_and(|one| one.spec.copies().is_some()) && !copies_of(desired, slot).is_empty()
 }
 
 /// The job that does some work with the volumes to which the tasks of a group write.
@@ -147,8 +155,17 @@ pub(in crate::peer::orders) fn draft_restored(
         kind: "local volume of",
         id: slot_for_people(desired, &slot),
     })?;
+    let copies = copies_of(desired, &slot)
+        .into_iter()
+        .map(|(_, copy)| copy.generation);
+    let generation = copies
+        .chain(former.map(VolumeHome::generation))
+        .max()
+        .unwrap_or(0)
+        .saturating_add(1);
     let restore = Restore {
-        generation: former.map_or(0, VolumeHome::generation).saturating_add(1),
+        generation,
+        first_generation: generation,
         taken_at: millis(taken_at),
         restored_at: millis(clock.now.wall),
     };

@@ -232,9 +232,15 @@ impl Orphan {
             .iter()
             .filter_map(|slot| known.desired.catalog.home(slot));
         let former = homes.map(|home| home.generation()).max().unwrap_or(0);
+        let restore = known
+            .desired
+            .catalog
+            .home(slot)
+            .and_then(|home| home.restore.as_ref());
         // The numbers of leases grow. So if two nodes restore the slot without knowing of each other, the later one wins.
         let restore = Restore {
             generation: number.max(former.max(copy.generation).saturating_add(1)),
+            first_generation: restore.map_or(0, |restore| restore.first_generation),
             taken_at: copy.taken_at,
             restored_at: copies::millis(known.clock.now.wall),
         };

@@ -54,18 +54,32 @@ impl SettingAside {
             if let Step::Asked(ticket) = step
                 && let Some(result) = jobs.finish(ticket)
             {
+                // For example, the container engine has not started yet.
+                let is_passing = result
+                    .as_ref()
+                    .is_err_and(|failure| failure.is_interruption);
                 step = if result.is_ok() {
                     Step::Done
                 } else {
-                    Step::Due(now + AGAIN_AFTER)
-                };
-                let trouble = result.as_ref().err().map(|failure| {
-                    let me = desired.name_for_people(&known.me());
-                    format!(
-                        "{me} can't save the data that it had before the restore: {}",
-                        failure.reason
+                    Step::Due(
+                        now + if is_passing {
+                            AGAIN_AFTER / 6
+                        } else {
+                            AGAIN_AFTER
+                        },
                     )
-                });
+                };
+                let trouble = result
+                    .as_ref()
+                    .err()
+                    .filter(|_| !is_passing)
+                    .map(|failure| {
+                        let me = desired.name_for_people(&known.me());
+                        format!(
+                            "{me} can't save the data that it had before the restore: {}",
+                            failure.reason
+                        )
+                    });
                 record_trouble(desired, out, &slot, trouble);
                 result
                     .into_iter()

@@ -29,6 +29,8 @@ pub(super) struct Taking(BTreeMap<SlotKey, Rounds>);
 struct Rounds {
     /// When the next round begins (monotonic).
     next_at: Duration,
+    /// The generation of the data. After a restore, the keepers need the new data soon.
+    generation: u64,
     current: Option<Round>,
 }
 
@@ -58,10 +60,22 @@ impl Taking {
         let now = known.clock.now.monotonic;
         let mut before = std::mem::take(&mut self.0);
         for (slot, group, settings) in own {
-            let mut rounds = before.remove(slot).unwrap_or(Rounds {
-                next_at: now + FIRST_AFTER,
-                current: None,
-            });
+            let generation = known
+                .desired
+                .catalog
+                .home(slot)
+                .map_or(0, |home| home.generation());
+            let is_same = before
+                .get(slot)
+                .is_some_and(|rounds| rounds.generation == generation);
+            let mut rounds = is_same
+                .then(|| before.remove(slot))
+                .flatten()
+                .unwrap_or(Rounds {
+                    next_at: now + FIRST_AFTER,
+                    generation,
+                    current: None,
+                });
             // A user may have shortened the interval.
             rounds.next_at = rounds.next_at.min(now + settings.every);
             if let Some(round) = rounds
@@ -169,7 +183,7 @@ impl Round {
             Err(failure) => {
                 let keeper = known.desired.name_for_people(&keeper);
                 self.trouble
-                    .get_or_insert(format!("can't copy to {keeper}: {}", failure.reason));
+                    .get_or_insert(format!("no new copy: {} (for {keeper})", failure.reason));
                 return;
             }
         };
@@ -206,7 +220,7 @@ impl Round {
             let missing = settings.count - self.served.len();
             let few = || {
                 format!(
-                    "{missing} of {} copies can't be made: too few other managers are up",
+                    "{missing} of {} copies can't be made: there are too few other managers, or some are down",
                     settings.count
                 )
             };
