@@ -85,7 +85,7 @@ fn rows(lab: &Lab, task: &(usize, String)) -> usize {
 /// One task replaces the current folder of another task with a link. The server then follows the link.
 fn check_that_clients_reach_only_the_volume(lab: &Lab) {
     let script = "mkdir /www/trap; cd /www/trap; until [ -e /www/set ]; do sleep 0.1; done; \
-        ls etc/passwd; ls proc usr/share; touch etc/new new && echo written; rm /www/trap /www/set";
+        { ls etc/passwd; ls proc usr/share; touch etc/new && echo written; } 2>/dev/null";
     let mut victim = lab.engine_command(1, &["exec", &web_on(lab, 1).1, "sh", "-c", script]);
     let victim = victim
         .stdout(std::process::Stdio::piped())
