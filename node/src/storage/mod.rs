@@ -98,7 +98,7 @@ struct Shared {
     snapshots: Semaphore,
     /// For each slot and keeper: the id of the last snapshot, and the files that it has.
     stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
-    /// The volumes that a snapshot reads, and those that a restore fills.
+    /// The volumes that a snapshot reads, those that a restore fills, and the repositories that are tidied.
     reserved: Mutex<BTreeSet<String>>,
     /// The containers in which the command before a snapshot runs.
     commanded: Arc<Mutex<BTreeSet<String>>>,

@@ -92,7 +92,7 @@ pub(super) async fn serve(
                 sharing::serve(shared, from, &volume, send, &mut recv).await
             }
             Ok(Request::Kept { repository }) => {
-                wire::answer(send, &keeping::kept(shared, &repository)).await
+                wire::answer(send, &keeping::get_ready(shared, &repository).await).await
             }
             Ok(Request::Tidy {
                 repository,

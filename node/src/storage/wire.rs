@@ -61,7 +61,7 @@ pub(super) enum Request {
         folder: Folder,
         authorization: String,
     },
-    /// Tell what one of the repositories for copies has. Answer: `Kept`.
+    /// Get one of the repositories for copies ready, and tell what it has. Answer: `Kept`.
     Kept { repository: String },
     /// Create the key for copies, unless there is one. Answer: its id.
     CreateKey,

@@ -6,6 +6,7 @@ use shoal_tests::{LAB_IMAGE, Lab, page, within};
 
 use super::{
     ALL, Turn,
+    healing::remove_stack,
     volume_moves::{self, check_rows, inside, shoal},
 };
 
@@ -232,4 +233,46 @@ fn restore_in_a_new_cluster(lab: &Lab, rows_min: usize) {
         inside(&new, &web_on(&new, 2), "cat /run/secrets/salt").trim(),
         "pepper"
     );
+}
+
+#[test]
+fn an_external_shared_volume_gets_the_files_of_the_image_and_outlives_its_sshfs() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
+    lab.docker(
+        1,
+        &[
+            "volume",
+            "create",
+            "--label",
+            "shoal.shared=true",
+            "settings",
+        ],
+    )
+    .ok();
+    let service = format!(
+        "{{image: {LAB_IMAGE}, stop_signal: SIGKILL, volumes: ['settings:/etc'], deploy: {{restart_policy: {{delay: 1s}}}}}}"
+    );
+    lab.deploy(
+        1,
+        "filled",
+        &format!("services: {{one: {service}}}\nvolumes: {{settings: {{external: true}}}}"),
+    );
+    let task = lab
+        .wait_until_settled("filled_one", 1, &ALL, SOON)
+        .remove(0);
+    let script = "grep ' /etc fuse.sshfs' /proc/mounts >/dev/null && cat /etc/group";
+    assert_eq!(inside(lab, &task, script).trim(), "root:x:0:");
+    let kill = "for one in $(pgrep -x sshfs); do [ $(readlink /proc/$one/ns/mnt) != $(readlink /proc/self/ns/mnt) ] || kill -9 $one; done";
+    lab.run(&["run", &task.0.to_string(), "sh", "-c", kill])
+        .ok();
+    let next = within(SOON, "a new task", || {
+        let found = lab.containers_of("filled_one", &ALL)?.pop();
+        found
+            .filter(|found| *found != task)
+            .ok_or("none".to_owned())
+    });
+    assert_eq!(inside(lab, &next, script).trim(), "root:x:0:");
+    remove_stack(lab, "filled");
+    lab.docker(2, &["volume", "rm", "settings"]).ok();
 }

@@ -146,19 +146,77 @@ fn a_snapshot_is_exact_and_no_failure_or_restore_loses_data() {
     remove_stack(lab, "kept");
 }
 
+/// Scripts that mount a file system with snapshots from the file `$0` at the folder `$1`. Each has a script that lists its
+/// snapshots, and one that ends it. `tests/storage` tests LVM.
+const FILE_SYSTEMS: [(&str, [&str; 3]); 2] = [
+    (
+        "btrfs",
+        [
+            "mkfs.btrfs -q $0 && mkdir $1 && mount $0 $1",
+            "ls -A $1",
+            "umount --lazy $1",
+        ],
+    ),
+    (
+        "zfs",
+        [
+            "mkdir -p /run/lock; zfs-fuse --no-kstat-mount --pidfile /run/zfs.pid </dev/null >/dev/null 2>&1; \
+             timeout 30 sh -c 'until zpool list 2>/dev/null; do sleep 0.2; done'; zpool create -o cachefile=none -m $1 lab $0",
+            "zfs list -t all",
+            "zpool destroy -f lab; kill $(cat /run/zfs.pid)",
+        ],
+    ),
+];
+
 #[test]
-fn on_btrfs_a_task_is_not_paused_for_its_snapshots_and_backups_are_scheduled() {
+fn a_task_is_not_paused_if_its_file_system_has_snapshots() {
     let Some(turn) = Turn::take() else { return };
     let lab = turn.lab();
-    let (disk, place) = (lab.file("btrfs", ""), "/var/lib/docker/volumes/cow_data");
-    let script = format!(
-        "truncate -s 128M {0} && mkfs.btrfs -q {0} && mkdir {place} && mount {0} {place}",
-        disk.display()
-    );
-    lab.run(&["run", "1", "sh", "-c", &script]).ok();
-    let task = deploy(lab, "cow", "limit: 10m");
-    snapshot_of(lab, "cow_db");
+    for (kind, [mount, list, end]) in FILE_SYSTEMS {
+        let (disk, place) = (
+            lab.file(kind, ""),
+            format!("/var/lib/docker/volumes/{kind}_data"),
+        );
+        let run = |script: &str| {
+            lab.run(&[
+                "run",
+                "1",
+                "sh",
+                "-c",
+                script,
+                &disk.to_string_lossy(),
+                &place,
+            ])
+        };
+        run(&format!("truncate -s 128M $0; {mount}")).ok();
+        let task = deploy(lab, kind, "limit: 10m");
+        snapshot_of(lab, &format!("{kind}_db"));
+        let filter = format!("container={}", task.1);
+        let events = lab.engine(
+            1,
+            &[
+                "events", "--since", "10m", "--until", "0s", "--filter", &filter,
+            ],
+        );
+        assert!(
+            events.ok().contains("start") && !events.ok().contains("pause"),
+            "{events:?}"
+        );
+        remove_stack(lab, kind);
+        within(SOON, "no snapshot of the file system is left", || {
+            let said = run(list);
+            (!said.checked()?.contains("snapshot"))
+                .then_some(())
+                .ok_or(said.out.clone())
+        });
+        run(end).ok();
+    }
+}
 
+#[test]
+fn a_schedule_makes_its_first_backup_at_once_and_refuses_a_wrong_password() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
     let (right, wrong) = (lab.file("right", "right"), lab.file("wrong", "wrong"));
     let repository = right.with_file_name("scheduled");
     let options = |password: &std::path::Path| {
@@ -189,24 +247,4 @@ fn on_btrfs_a_task_is_not_paused_for_its_snapshots_and_backups_are_scheduled() {
         "{refused:?}"
     );
     shoal(lab, 3, "backup schedule --off").ok();
-
-    let filter = format!("container={}", task.1);
-    let events = lab.engine(
-        1,
-        &[
-            "events", "--since", "10m", "--until", "0s", "--filter", &filter,
-        ],
-    );
-    assert!(
-        events.ok().contains("start") && !events.ok().contains("pause"),
-        "{events:?}"
-    );
-    remove_stack(lab, "cow");
-    within(SOON, "no snapshot of btrfs is left", || {
-        let said = lab.run(&["run", "1", "ls", "-A", place]);
-        (!said.checked()?.contains("snapshot"))
-            .then_some(())
-            .ok_or(said.out.clone())
-    });
-    lab.run(&["run", "1", "umount", "--lazy", place]).ok();
 }

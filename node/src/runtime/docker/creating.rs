@@ -182,6 +182,7 @@ impl Watcher {
     ) -> Result<String, EngineError> {
         self.image(docker).await?;
         self.volumes(docker, made).await?;
+        self.fill_shared_volumes(docker).await?;
         let facts = self.shared.facts();
         let options = CreateContainerOptionsBuilder::default()
             .name(&made.name)

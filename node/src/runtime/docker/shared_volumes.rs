@@ -1,12 +1,25 @@
 //! Gives containers their shared volumes, and turns the task of a volume's own service into its server.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, fs, path::Path, time::Duration};
 
-use bollard::models::{self, MountVolumeOptions, MountVolumeOptionsDriverConfig};
-use shoal_scheduler::spec::ServiceSpec;
-use tokio::time::{sleep, timeout};
+use bollard::{
+    Docker,
+    models::{self, MountVolumeOptions, MountVolumeOptionsDriverConfig},
+    query_parameters::{CreateContainerOptionsBuilder, RemoveVolumeOptions},
+};
+use shoal_scheduler::spec::{Mount, ServiceSpec};
+use tokio::{
+    sync::Mutex,
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
 
-use super::{config::Container, creating::NoContainer, watcher::Watcher};
+use super::{
+    config::Container,
+    creating::NoContainer,
+    error::EngineError,
+    watcher::{Watcher, remove},
+};
 use crate::runtime::{
     sharing::{mount::Mounts, server},
     wish::Wish,
@@ -16,6 +29,9 @@ use crate::runtime::{
 const WAIT_MAX: Duration = Duration::from_secs(90);
 /// The label of the engine's volumes that lead to a mount. Its value is the name of the shared volume.
 pub(crate) const MOUNT_LABEL: &str = "shoal.mount-of";
+
+/// Only one task at a time fills a volume.
+static FILLING: Mutex<()> = Mutex::const_new(());
 
 impl Watcher {
     /// Completes a container that serves a shared volume, or that uses any. Waits until these are available.
@@ -43,24 +59,104 @@ impl Watcher {
                 })?,
                 _ = self.wishes.wait_for(|wish| *wish > Wish::Run) => return Err(NoContainer::Unwanted),
             }
-            let device = mounts.files(name).display().to_string();
-            let options = [("type", "none"), ("o", "bind"), ("device", &device)];
-            of_engine.source = Some(Mounts::name_on_engine(name));
-            of_engine.volume_options = Some(MountVolumeOptions {
-                labels: Some(HashMap::from([(MOUNT_LABEL.to_owned(), name.clone())])),
-                driver_config: Some(MountVolumeOptionsDriverConfig {
-                    name: Some("local".to_owned()),
-                    options: Some(
-                        options
-                            .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                            .into(),
-                    ),
-                }),
-                ..of_engine.volume_options.take().unwrap_or_default()
-            });
+            *of_engine = bound(
+                Mounts::name_on_engine(name),
+                name,
+                &mounts.files(name),
+                of_engine.clone(),
+            );
+            of_engine.volume_options.get_or_insert_default().no_copy = Some(true);
         }
         Ok(())
     }
+
+    /// Fills the task's empty shared volumes with the files of its image, as the engine does with other volumes.
+    ///
+    /// The engine would follow a link that another client creates meanwhile, and then write to any file of this machine.
+    /// So it fills a second mount, which follows no links, for a container that never starts.
+    pub(super) async fn fill_shared_volumes(&self, docker: &Docker) -> Result<(), EngineError> {
+        let (container, mounts) = (self.launch.spec.container(), Mounts::of(&self.shared.owner));
+        let is_filled = |mount: &&Mount| {
+            mount
+                .volume_options
+                .as_ref()
+                .is_some_and(|one| mount.is_shared() && !one.no_copy)
+        };
+        for mount in container.mounts.iter().filter(is_filled) {
+            let _alone = FILLING.lock().await;
+            let (name, own) = (
+                format!("shoal-fill-{}-{}", self.shared.owner, mount.source),
+                mounts.clone(),
+            );
+            let (volume, failure) = (mount.source.clone(), |why| {
+                EngineError::Refused(format!(
+                    "can't fill the shared volume {}: {why}",
+                    mount.source
+                ))
+            });
+            let mounted = spawn_blocking(move || {
+                own.unmount_without_links(&volume);
+                let is_empty = fs::read_dir(own.files(&volume))
+                    .is_ok_and(|mut entries| entries.next().is_none());
+                is_empty
+                    .then(|| own.mount_without_links(&volume))
+                    .transpose()
+            });
+            let Some(folder) = mounted.await.unwrap_or(Ok(None)).map_err(failure)? else {
+                continue;
+            };
+            let target = models::Mount {
+                target: Some(mount.target.clone()),
+                typ: Some(models::MountType::VOLUME),
+                ..models::Mount::default()
+            };
+            let body = models::ContainerCreateBody {
+                image: Some(container.image.clone()),
+                entrypoint: Some(vec!["never-started".to_owned()]),
+                host_config: Some(models::HostConfig {
+                    mounts: Some(vec![bound(name.clone(), &mount.source, &folder, target)]),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            // An agent that was killed leaves this container.
+            remove(docker, &name).await;
+            let options = CreateContainerOptionsBuilder::default().name(&name).build();
+            let created = docker.create_container(Some(options), body).await;
+            remove(docker, &name).await;
+            let (own, volume) = (mounts.clone(), mount.source.clone());
+            let _ = spawn_blocking(move || own.unmount_without_links(&volume)).await;
+            let _ = docker
+                .remove_volume(&name, None::<RemoveVolumeOptions>)
+                .await;
+            // Another machine may have filled the volume at the same time.
+            if let Err(error) = created.map_err(|error| EngineError::of(&error))
+                && !error.message().contains("exists")
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Turns a mount into one of an engine's volume with this name, which leads to a folder of a shared volume.
+fn bound(name: String, shared: &str, folder: &Path, mut mount: models::Mount) -> models::Mount {
+    let options = [
+        ("type", "none".to_owned()),
+        ("o", "bind".to_owned()),
+        ("device", folder.display().to_string()),
+    ];
+    mount.source = Some(name);
+    mount.volume_options = Some(MountVolumeOptions {
+        labels: Some(HashMap::from([(MOUNT_LABEL.to_owned(), shared.to_owned())])),
+        driver_config: Some(MountVolumeOptionsDriverConfig {
+            name: Some("local".to_owned()),
+            options: Some(options.map(|(key, value)| (key.to_owned(), value)).into()),
+        }),
+        ..mount.volume_options.take().unwrap_or_default()
+    });
+    mount
 }
 
 /// Mounts a volume, and waits until its server answers.
@@ -68,9 +164,8 @@ async fn mount_volume(mounts: &Mounts, name: &str) -> Result<(), String> {
     let available = async {
         loop {
             let (mounts, name) = (mounts.clone(), name.to_owned());
-            let checked = tokio::task::spawn_blocking(move || {
-                mounts.mount(&name).map(|()| mounts.answers(&name))
-            });
+            let checked =
+                spawn_blocking(move || mounts.mount(&name).map(|()| mounts.answers(&name)));
             if checked.await.map_err(|error| error.to_string())?? {
                 return Ok(());
             }
@@ -102,6 +197,11 @@ fn make_server(made: &mut Container, node: &str, mounts: &Mounts) -> Result<(), 
             target: Some(target),
             typ: Some(models::MountType::BIND),
             read_only: Some(true),
+            // Mounts below the folder would be writable.
+            bind_options: Some(models::MountBindOptions {
+                non_recursive: Some(true),
+                ..Default::default()
+            }),
             ..models::Mount::default()
         });
     host.mounts.get_or_insert_default().extend(mounts);

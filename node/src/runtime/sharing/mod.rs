@@ -39,11 +39,16 @@ pub(super) fn dispatch(
     };
     Some(result.map_or_else(
         |error| {
-            let _ = io::Write::write_all(&mut io::stderr(), format!("{error}\n").as_bytes());
+            complain(&error.to_string());
             ExitCode::FAILURE
         },
         |()| ExitCode::SUCCESS,
     ))
+}
+
+fn complain(words: &str) {
+    // If stderr is closed, nobody can be told.
+    let _ = io::Write::write_all(&mut io::stderr(), format!("{words}\n").as_bytes());
 }
 
 fn block_on(work: impl Future<Output = io::Result<()>>) -> io::Result<()> {

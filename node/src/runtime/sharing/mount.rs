@@ -9,7 +9,7 @@ use std::{
         fs::{DirBuilderExt, MetadataExt},
         process::CommandExt,
     },
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{Mutex, PoisonError},
 };
@@ -80,8 +80,7 @@ impl Mounts {
             .map(|()| path)
     }
 
-    /// The name of the engine's volume that leads to these files. Unlike a bind mount, the engine fills an empty volume
-    /// with the files of the image.
+    /// The name of the engine's volume that leads to these files.
     pub(crate) fn name_on_engine(volume: &str) -> String {
         format!("{volume}.mount")
     }
@@ -126,19 +125,37 @@ impl Mounts {
         leave_behind(&mut command).inspect_err(|_| drop(fs::remove_dir(self.files(volume))))
     }
 
+    /// Mounts a volume a second time, so that no symbolic link in it is followed. This blocks. Returns the folder.
+    pub(crate) fn mount_without_links(&self, volume: &str) -> Result<PathBuf, String> {
+        let point = self.0.join(format!("{volume}.fill"));
+        fs::create_dir_all(&point).map_err(|error| error.to_string())?;
+        let mut command = Command::new("mount");
+        command.args(["--no-mtab", "--bind", "-o", "nosuid,nodev,nosymfollow"]);
+        leave_behind(command.arg(self.files(volume)).arg(&point)).map(|()| point)
+    }
+
+    /// Removes that second mount, if there is one. This blocks.
+    pub(crate) fn unmount_without_links(&self, volume: &str) {
+        unmount(&self.0.join(format!("{volume}.fill")));
+    }
+
     /// Removes the mount of a volume. This blocks.
     pub(crate) fn unmount(&self, volume: &str) {
         let _alone = CHANGING.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut command = Command::new("umount");
-        command
-            .args(["--lazy", "--no-canonicalize"])
-            .arg(self.files(volume));
-        // This fails if the volume is no longer mounted. If it still is, the folder can't be removed.
-        let _ = command.stderr(Stdio::null()).status();
-        if fs::remove_dir(self.files(volume)).is_ok() {
+        self.unmount_without_links(volume);
+        if unmount(&self.files(volume)) {
             let _ = fs::remove_file(self.0.join(format!("{volume}.lock")));
         }
     }
+}
+
+/// Removes a mount and its folder. Returns whether that has succeeded.
+fn unmount(point: &Path) -> bool {
+    let mut command = Command::new("umount");
+    command.args(["--lazy", "--no-canonicalize"]).arg(point);
+    // This fails if nothing is mounted there. If something still is, the folder can't be removed.
+    let _ = command.stderr(Stdio::null()).status();
+    fs::remove_dir(point).is_ok()
 }
 
 /// Replaces this process with sshfs, which mounts the volume and then goes on in the background.

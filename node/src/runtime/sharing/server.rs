@@ -131,7 +131,14 @@ pub(super) async fn run(sftp_server: PathBuf) -> io::Result<()> {
             }
             let (session, attempts) = mpsc::channel(1);
             sessions.push((id, session));
-            tasks.spawn(serve(start(&sftp_server, &stop, &tasks)?, attempts));
+            let (ended, program) = (stop.child_token(), sftp_server.clone());
+            tasks.spawn(async move {
+                let _ends_program = ended.clone().drop_guard();
+                match start(&program, ended) {
+                    Ok(session) => serve(session, attempts).await,
+                    Err(error) => super::complain(&format!("can't start sftp-server: {error}")),
+                }
+            });
         }
         // If one of these fails, the link tries again.
         match sessions.iter().find(|(other, _)| *other == id) {
@@ -166,8 +173,8 @@ async fn read_hello(
         .map_err(io::Error::other)
 }
 
-/// Starts `sftp-server`. It ends with its session, or when `stop` is cancelled.
-fn start(sftp_server: &Path, stop: &CancellationToken, tasks: &TaskTracker) -> io::Result<Session> {
+/// Starts `sftp-server`. It ends when `stop` is cancelled.
+fn start(sftp_server: &Path, stop: CancellationToken) -> io::Result<Session> {
     let (own, theirs) = std::os::unix::net::UnixStream::pair()?;
     own.set_nonblocking(true)?;
     let mut command = Command::new(sftp_server);
@@ -180,10 +187,7 @@ fn start(sftp_server: &Path, stop: &CancellationToken, tasks: &TaskTracker) -> i
         .stdin(OwnedFd::from(theirs.try_clone()?))
         .stdout(OwnedFd::from(theirs));
     let mut child = command.spawn()?;
-    tasks.spawn(
-        stop.clone()
-            .run_until_cancelled_owned(async move { child.wait().await }),
-    );
+    tokio::spawn(stop.run_until_cancelled_owned(async move { child.wait().await }));
     Ok(Session::new(UnixStream::from_std(own)?))
 }
 

@@ -1,6 +1,6 @@
 //! Makes a consistent snapshot of volumes to which tasks may be writing.
 //!
-//! On btrfs, restic reads a snapshot of the file system. Elsewhere, it first stores a draft while the tasks run. Then the
+//! If the file system has snapshots, restic reads one. Otherwise, it first stores a draft while the tasks run. Then the
 //! tasks are paused while restic stores what has changed since.
 
 use std::{
@@ -15,7 +15,7 @@ use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
 use super::{
-    btrfs::Frozen,
+    frozen::Frozen,
     restic::{Restic, Run},
 };
 use crate::{
@@ -184,17 +184,20 @@ impl<'a> ReservedVolumes<'a> {
                 .arguments
                 .push(format!("--limit-upload={}", care.rate_max.div_ceil(1_024)));
         }
-        let volumes = self.volumes.clone();
+        let (volumes, mounts) = (self.volumes.clone(), self.shared.data_dir.join("frozen"));
         let is_one_piece = before.is_on_one_device;
-        let frozen =
-            tokio::task::spawn_blocking(move || is_one_piece.then(|| Frozen::take(&volumes)));
+        let frozen = tokio::task::spawn_blocking(move || {
+            is_one_piece.then(|| Frozen::take(&volumes, &mounts))
+        });
         if let Some(frozen) = frozen.await.ok().flatten().flatten() {
             let run = Run {
                 volumes: &frozen.volumes,
                 has_writers: false,
                 ..limited
             };
-            return Ok((restic.back_up(run).await?, before));
+            let stored = restic.back_up(run).await;
+            let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
+            return Ok((stored?, before));
         }
         if care.pause_max.is_zero() {
             return Ok((restic.back_up(limited).await?, before));

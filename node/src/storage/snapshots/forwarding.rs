@@ -1,6 +1,6 @@
 //! Carries the connections of restic from a port of the loopback interface to a repository on another node.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use shoal_membership::NodeId;
@@ -21,19 +21,24 @@ const CONNECTIONS_MAX: usize = 12;
 
 /// Whether a connection comes from a process of this user. Other users could keep all connections busy.
 fn is_own_user(connection: &TcpStream) -> bool {
-    let Ok(ports) = connection
-        .peer_addr()
-        .and_then(|peer| Ok([peer.port(), connection.local_addr()?.port()]))
+    let (Ok(SocketAddr::V4(from)), Ok(SocketAddr::V4(to))) =
+        (connection.peer_addr(), connection.local_addr())
     else {
         return false;
     };
-    let [from, to] = ports.map(|port| format!(":{port:04X}"));
+    let [from, to] = [from, to].map(|end| {
+        format!(
+            "{:08X}:{:04X}",
+            u32::from_ne_bytes(end.ip().octets()),
+            end.port()
+        )
+    });
     let user = nix::unistd::geteuid().to_string();
     let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap_or_default();
     sockets.lines().any(|line| {
         // The fields begin with a number, the two addresses and the state. The eighth is the user.
         let fields: Vec<&str> = line.split_whitespace().collect();
-        matches!(fields[..], [_, local, remote, "01", _, _, _, owner, ..] if local.ends_with(&from) && remote.ends_with(&to) && owner == user)
+        matches!(fields[..], [_, local, remote, "01", _, _, _, owner, ..] if local == from && remote == to && owner == user)
     })
 }
 

@@ -1,17 +1,18 @@
 //! The repositories for copies that this machine keeps: lists their snapshots, and deletes old ones.
 
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{
     capturing::DRAFT,
-    restic::{Listed, Restic},
+    restic::{Listed, Restic, Run},
 };
 use crate::storage::{
     Shared, files,
     repository::{self, ASIDE, Folder},
+    reservation::Reservation,
 };
 
 /// Keep the `NEWEST` latest snapshots, and one per day for `DAYS` days.
@@ -45,7 +46,7 @@ pub(in crate::storage) struct Kept {
     pub(super) free_bytes: u64,
 }
 
-pub(in crate::storage) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
+pub(super) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
     // If the creation of a repository was interrupted, its key would be in the way.
     if !path.join("config").exists() && repository::ids_in(&path).is_empty() {
@@ -57,6 +58,33 @@ pub(in crate::storage) fn kept(shared: &Shared, name: &str) -> Result<Kept, Copy
         ids: repository::ids_in(&path),
         free_bytes: free.find_map(Result::ok).unwrap_or(0),
     })
+}
+
+/// Gets a repository ready for the next snapshot, and tells what it has.
+///
+/// Only the slot's home writes to the repository, and it asks this between two runs of restic. So a lock is left from a run
+/// that was interrupted. What that run has stored is added to the index, so that it need not cross the link again.
+pub(in crate::storage) async fn get_ready(
+    shared: &Shared,
+    name: &str,
+) -> Result<Kept, CopyFailure> {
+    let _alone = reserve(shared, name).await?;
+    let (kept, locks) = (
+        kept(shared, name)?,
+        shared.copies_folder().join(name).join("locks"),
+    );
+    if kept.exists && !repository::entries(&locks).is_empty() {
+        let repository = shared.copies_on(shared.me(), name)?;
+        let restic = Restic(shared, &repository);
+        restic.run(Run::of(["unlock", "--remove-all"])).await?;
+        restic.run(Run::of(["rebuild-index", "--quiet"])).await?;
+    }
+    Ok(kept)
+}
+
+/// Waits until this machine does no other work in a repository.
+async fn reserve<'a>(shared: &'a Shared, name: &str) -> Result<Reservation<'a>, CopyFailure> {
+    Reservation::of(shared, &[name.to_owned()], Duration::from_secs(600)).await
 }
 
 /// The names of this machine's repositories.
@@ -148,6 +176,7 @@ pub(in crate::storage) async fn tidy(
     }
     let repository = shared.copies_on(shared.me(), name)?;
     let restic = Restic(shared, &repository);
+    let _alone = reserve(shared, name).await?;
     match outdated(&restic.list().await?, needed).as_slice() {
         [] => Ok(()),
         ids => restic.forget(ids).await,
@@ -159,6 +188,7 @@ pub(in crate::storage) async fn remove(shared: &Shared, snapshot: &str) -> Resul
     let (name, id) = repository::split(snapshot)?;
     let repository = shared.copies_on(shared.me(), name)?;
     let restic = Restic(shared, &repository);
+    let _alone = reserve(shared, name).await?;
     let listed = restic.list().await?;
     if listed
         .iter()

@@ -4,9 +4,9 @@
 //! through the cluster's connections (`restic.rs`, `rest.rs`). The peer says when to copy and to restore
 //! (`scheduler/src/peer/running/copying/`).
 
-mod btrfs;
 pub(super) mod capturing;
 mod forwarding;
+mod frozen;
 pub(super) mod keeping;
 mod keys;
 mod rest;
