@@ -21,6 +21,8 @@ pub(super) const PARTIAL_LABEL: &str = "shoal.partial";
 const COUNTING_TIME_MAX: Duration = Duration::from_secs(3);
 /// Time limit for a machine's list of volumes.
 const LIST_TIME_MAX: Duration = Duration::from_secs(6);
+/// Time limit for the engine's list of all volumes.
+const ENGINE_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// Time limit for an estimate.
 const ESTIMATE_TIME_MAX: Duration = Duration::from_secs(25);
 /// To measure a link, bytes are sent for about this time.
@@ -99,11 +101,12 @@ pub(super) async fn here(
     shared: &Shared,
     names: &[String],
 ) -> Result<Vec<FoundVolume>, CopyFailure> {
-    let volumes = shared
-        .engine
-        .volumes()
-        .await
-        .map_err(|refusal| shared.engine_failure(refusal))?;
+    let volumes = match timeout(ENGINE_TIME_MAX, shared.engine.volumes(None)).await {
+        Ok(volumes) => volumes,
+        // Older engines hang at the mount of a shared volume whose machine is down.
+        Err(_) => shared.engine.volumes(Some(("label", SERVICE_LABEL))).await,
+    };
+    let volumes = volumes.map_err(|refusal| shared.engine_failure(refusal))?;
     let (started, mut found) = (Instant::now(), Vec::new());
     for volume in volumes {
         let (mark, partial) = (CopyMark::of(&volume.data), volume.labels.get(PARTIAL_LABEL));

@@ -215,6 +215,28 @@ fn after_the_removal_of_its_machine_a_slot_without_any_copy_starts_elsewhere() {
 }
 
 #[test]
+fn the_volume_of_a_global_service_can_not_become_shared() {
+    let mut world = World::cluster(2, Profile::Lan, 11);
+    let mut global = crate::volume_moves::spec(DB, &[]);
+    global["Mode"] = json!({"Global": {}});
+    let spec_json = global.to_string();
+    ordered(&mut world, 0, Order::CreateService { spec_json });
+    let mut shared = spec("web", &[("shared", "true")]);
+    shared["TaskTemplate"]["ContainerSpec"]["Image"] = json!("web");
+    let spec_json = shared.to_string();
+    let peer = world.machines[0].peer.as_mut().expect("the agent runs");
+    let (_, refusal) = peer
+        .dry_run(vec![Order::CreateService { spec_json }])
+        .unwrap_err();
+    assert!(
+        refusal
+            .to_string()
+            .contains("a global service has other files"),
+        "{refusal}"
+    );
+}
+
+#[test]
 fn unchanged_volumes_get_no_new_snapshots_and_no_entries() {
     let mut world = with(&[DB], &[], 3, 7);
     let before = view(&mut world, 0).desired_root;

@@ -95,11 +95,16 @@ impl EngineClient {
         }
     }
 
-    /// All local volumes.
-    pub(crate) async fn volumes(&self) -> Result<Vec<LocalVolume>, EngineRefusal> {
+    /// All local volumes, or only those that match a filter of the engine.
+    pub(crate) async fn volumes(
+        &self,
+        filter: Option<(&str, &str)>,
+    ) -> Result<Vec<LocalVolume>, EngineRefusal> {
+        let filters =
+            filter.map(|(key, value)| HashMap::from([(key.to_owned(), vec![value.to_owned()])]));
         let listed = self
             .docker()?
-            .list_volumes(None::<ListVolumesOptions>)
+            .list_volumes(Some(ListVolumesOptions { filters }))
             .await;
         let volumes = listed.map_err(|error| refusal(&error))?.volumes;
         Ok(volumes.into_iter().flatten().filter_map(local).collect())

@@ -151,10 +151,24 @@ pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderEr
                     "volume {name} can't be shared, because Shoal needs the name of service {server} for that"
                 )));
             }
+            None if mount.is_shared() && is_of_global_service(desired, name) => {
+                return Err(OrderError::Volume(format!(
+                    "volume {name} can't be shared, because a global service has other files in it on each machine. Give \
+                     the shared volume another name"
+                )));
+            }
             _ => {}
         }
     }
     Ok(())
+}
+
+fn is_of_global_service(desired: &Desired, volume: &str) -> bool {
+    let specs = desired.catalog.services().values().map(|one| &one.spec);
+    let mut mounts = specs
+        .filter(|spec| spec.mode.is_global())
+        .flat_map(|spec| &spec.container().mounts);
+    mounts.any(|mount| mount.is_local_data() && mount.source == volume)
 }
 
 /// Refuses to remove the server of a volume that a service mounts.

@@ -91,6 +91,8 @@ fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bo
         home: node,
         kept: copies::copies_of(desired, slot)
             .into_iter()
+            // After a move or a restore, the home may have a copy itself. That protects nothing.
+            .filter(|(keeper, _)| Some(*keeper) != node)
             .map(snapshot)
             .collect(),
         set_aside: aside.map(snapshot).collect(),
