@@ -29,6 +29,9 @@ const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 19 resti
 /// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
 const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"
 while [ "$1" != -- ]; do mkdir "./$1"; mount --no-mtab --bind -o ro,nodev,nosymfollow "$2" "./$1"; shift 2; done; shift; set +e"#;
+/// If a connection breaks, the files that restic was sending are lost. By default, it sends five of 16 MiB at a time. So
+/// a slow link that breaks each minute would never finish one.
+const SMALL_STEPS: [&str; 2] = ["--pack-size=4", "--option=rest.connections=2"];
 /// A shell's exit status if a program is missing.
 const MISSING: i32 = 127;
 /// restic's exit status if a snapshot lacks files that it could not read.
@@ -171,11 +174,13 @@ impl Restic<'_> {
         let (listener, authorization, address) = listening
             .await
             .map_err(|error| self.can_not_start(&error))?;
+        let mut run = run.clone();
+        run.arguments.extend(SMALL_STEPS.map(str::to_owned));
         tokio::select! {
             biased;
             // restic would try again for minutes.
             failure = forward(shared, &listener, node, folder, &authorization) => Err(failure),
-            output = self.run_at(&address, run) => output,
+            output = self.run_at(&address, &run) => output,
         }
     }
 
@@ -322,6 +327,10 @@ fn explain(errors: &str) -> String {
     ]);
     match errors {
         _ if has(&["wrong password"]) => "the password of the repository is wrong".to_owned(),
+        _ if has(&["request signature", "Access Key Id", "Access Denied"]) => {
+            "the S3 server refuses access: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+                .to_owned()
+        }
         _ if is_absent && has(&["Is there a repository"]) => {
             format!("{NO_REPOSITORY} at this place")
         }
@@ -339,5 +348,23 @@ fn explain(errors: &str) -> String {
             format!("the repository is damaged: examine it with restic check ({words})")
         }
         _ => format!("restic: {words}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_key_for_s3_is_not_taken_for_a_damaged_or_missing_repository() {
+        for answer in [
+            "The request signature we calculated does not match the signature you provided.",
+            "The Access Key Id you provided does not exist in our records.",
+        ] {
+            let errors = format!(
+                "Fatal: unable to open config file: Stat: {answer} Is there a repository at the following location?"
+            );
+            assert!(explain(&errors).starts_with("the S3 server refuses access"));
+        }
     }
 }
