@@ -85,14 +85,16 @@ fn rows(lab: &Lab, task: &(usize, String)) -> usize {
 
 /// One task replaces the current folder of another task with a link. The server then follows the link.
 fn check_that_clients_reach_only_the_volume(lab: &Lab) {
-    let script = "mkdir /www/trap; cd /www/trap; until [ -e /www/set ]; do sleep 0.1; done; \
+    // If the link came before `cd`, the task would follow it into its own container.
+    let script = "mkdir /www/trap; cd /www/trap; touch /www/inside; until [ -e /www/set ]; do sleep 0.1; done; \
         { ls etc/passwd; ls proc usr/share; touch etc/new && echo written; } 2>/dev/null";
     let mut victim = lab.engine_command(1, &["exec", &web_on(lab, 1).1, "sh", "-c", script]);
     let victim = victim
         .stdout(std::process::Stdio::piped())
         .spawn()
         .expect("docker starts");
-    let script = "cd /www; until rmdir trap; do sleep 0.1; done; ln -s / trap; touch set";
+    let script =
+        "cd /www; until [ -e inside ] && rmdir trap; do sleep 0.1; done; ln -s / trap; touch set";
     inside(lab, &web_on(lab, 2), script);
     let seen = victim.wait_with_output().expect("docker ends").stdout;
     let seen = String::from_utf8_lossy(&seen);
