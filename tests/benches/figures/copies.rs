@@ -46,7 +46,11 @@ volumes:
             "the first copy of a file of 1 GiB",
             "dd if=/dev/urandom of=file bs=1M count=1024",
         ),
-        ("the next copy, after 1 % of it has changed", CHANGE),
+        (
+            "the next copy, after 1 % of it has changed in one place",
+            "dd if=/dev/urandom of=file bs=1M seek=500 count=10 conv=notrunc",
+        ),
+        ("the same, in 656 places of 16 KiB", CHANGE),
     ] {
         copy_after(&lab, &database, what, script);
     }
@@ -147,7 +151,7 @@ fn shared(lab: &Lab) {
     });
     for (what, script) in WORK {
         let times = [
-            "/run/shoal-volumes/*/mounts/app_files/data",
+            "/run/shoal-volumes/*/mounts/app_files",
             "/var/lib/docker/plain",
             "/var/lib/docker/local",
         ]
