@@ -44,8 +44,19 @@ pub(super) fn shoal(lab: &Lab, machine: usize, line: &str) -> Said {
     lab.run(&words)
 }
 
+/// Runs a script in a container. The engine refuses that while the task is paused for a snapshot.
 pub(super) fn inside(lab: &Lab, (machine, container): &(usize, String), script: &str) -> String {
-    let said = lab.engine(*machine, &["exec", container, "sh", "-c", script]);
+    let said = within(SOON, "the end of a pause", || {
+        let said = lab.engine(*machine, &["exec", container, "sh", "-c", script]);
+        match said.status != 0
+            && [&said.out, &said.err]
+                .iter()
+                .any(|text| text.contains("paused"))
+        {
+            true => Err(format!("{said:?}")),
+            false => Ok(said),
+        }
+    });
     said.ok().to_owned()
 }
 
