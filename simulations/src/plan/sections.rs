@@ -34,7 +34,8 @@ pub struct Cluster {
     /// Machines that are off and not members at the beginning. Default: 0.
     #[serde(default)]
     pub outside: usize,
-    /// What runs on the machines: `shoal`, or one of the rivals `foca`, `memberlist`, `lifeguard`, `heartbeats` and `managers`. Default: `shoal`.
+    /// What runs on the machines: `shoal`, or one of the rivals `foca`, `memberlist`, `lifeguard`, `heartbeats`,
+    /// `managers` and `shoal-membership`. Default: `shoal`.
     #[serde(default)]
     pub system: crate::rivals::System,
     /// `prepared` or `joined`. Default: `prepared`.

@@ -1,14 +1,15 @@
 //! Other designs that run on the simulated machines in place of Shoal, with the same links, faults and seeds.
 //!
-//! `foca` is the real library. The others are models, and the top of each file names its source. All except `managers`
-//! are only failure detectors. They get an ideal scheduler: each node knows every order at once, and runs the slots that
-//! rendezvous hashing gives it among the members that it sees.
+//! `foca` and `shoal-membership` are the real libraries. The others are models, and the top of each file names its
+//! source. All except `managers` are only failure detectors. They get an ideal scheduler: each node knows every order at
+//! once, and runs the slots that rendezvous hashing gives it among the members that it sees.
 
 mod agent;
 mod foca_swim;
 mod heartbeats;
 mod managers;
 mod memberlist;
+mod membership_alone;
 mod raft;
 
 use serde::Deserialize;
@@ -16,6 +17,7 @@ use serde::Deserialize;
 pub(crate) use self::agent::{Agent, Message, Start, Turn, Way};
 use self::{
     foca_swim::FocaSwim, heartbeats::Heartbeats, managers::Managers, memberlist::Memberlist,
+    membership_alone::MembershipAlone,
 };
 
 /// The design that runs on the machines.
@@ -25,6 +27,8 @@ pub enum System {
     /// The shipped code.
     #[default]
     Shoal,
+    /// Shoal's failure detector, without the rest of Shoal.
+    ShoalMembership,
     /// Plain SWIM: the foca library with its settings for local networks.
     Foca,
     /// HashiCorp's memberlist without Lifeguard. Lifeguard's paper calls this "SWIM".
@@ -42,6 +46,7 @@ impl System {
     pub(crate) fn start(self, turn: &mut Turn<'_>, start: Start) -> Option<Box<dyn Agent>> {
         Some(match self {
             Self::Shoal => return None,
+            Self::ShoalMembership => Box::new(MembershipAlone::new(turn, start)),
             Self::Foca => Box::new(FocaSwim::new(turn, start)),
             Self::Memberlist => Box::new(Memberlist::new(turn, start, false)),
             Self::Lifeguard => Box::new(Memberlist::new(turn, start, true)),

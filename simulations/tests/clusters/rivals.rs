@@ -58,6 +58,13 @@ fn memberlist_detects_a_crash_of_one_of_128_after_the_time_in_the_paper_with_and
 }
 
 #[test]
+fn shoals_failure_detector_alone_detects_a_crash_as_fast_as_the_whole_agent() {
+    let [whole, alone] = ["shoal", "shoal-membership"]
+        .map(|system| mean(system, &crash(8, 5, 15), "all_detected_s_mean", 12));
+    assert_between(whole - 0.3, alone, whole + 0.3);
+}
+
+#[test]
 fn lifeguard_prevents_nearly_all_false_positives_of_slow_members() {
     let plan = "duration = '70 s'
         measure = ['stability']
@@ -112,6 +119,7 @@ fn only_managers_refuse_orders_without_a_majority() {
 fn all_systems_take_in_new_and_restarted_machines_and_repeat_their_runs() {
     for system in [
         "shoal",
+        "shoal-membership",
         "foca",
         "memberlist",
         "lifeguard",
