@@ -124,6 +124,8 @@ pub enum Event {
     Gap { count: u64 },
     /// The recording has lasted at least until now.
     Clock,
+    /// The recording ends here because it has reached its maximum size or length.
+    Full,
     /// An event of a later version.
     #[serde(other)]
     Unknown,

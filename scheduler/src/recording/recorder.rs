@@ -229,8 +229,13 @@ impl Recorder {
         for node in self.sources.keys().copied().collect::<Vec<_>>() {
             self.add_unread(node);
         }
+        let last = if self.is_full {
+            Event::Full
+        } else {
+            Event::Clock
+        };
         (self.is_full, self.bytes_left) = (false, LAST_LINE_BYTES);
-        self.add(self.times_ms.0, self.first_node, Event::Clock);
+        self.add(self.times_ms.0, self.first_node, last);
         self.lines
     }
 }

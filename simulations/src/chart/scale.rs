@@ -38,8 +38,10 @@ impl Scale {
             low = 0.0;
         }
         let tiny = (low.abs() + high.abs()) * 1e-9;
-        if high - low <= tiny {
-            let around = if high == 0.0 { 1.0 } else { high.abs() * 0.1 };
+        if (low, high) == (0.0, 0.0) {
+            high = 1.0;
+        } else if high - low <= tiny {
+            let around = high.abs() * 0.1;
             (low, high) = (low - around, high + around);
         }
         let step = nice((high - low) / TICKS);
@@ -245,6 +247,11 @@ mod tests {
         assert!(!scale.shows(0.0));
         let scale = Scale::log([4.0, 256.0].into_iter()).with_ticks(vec![256.0, 4.0, 64.0, 4.0]);
         assert_eq!(texts(&scale), ["4", "64", "256"]);
+    }
+
+    #[test]
+    fn a_scale_for_nothing_but_zeros_begins_at_zero() {
+        assert_eq!(Scale::linear([0.0, 0.0].into_iter()).range, (0.0, 1.0));
     }
 
     #[test]

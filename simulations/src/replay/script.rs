@@ -194,6 +194,12 @@ impl Script {
                 ));
                 return None;
             }
+            Event::Full => {
+                self.warn(
+                    "the recording reached its maximum size or length: later events are missing",
+                );
+                return None;
+            }
             Event::Unknown => {
                 self.warn("the recording has events of a later version, which are left out");
                 return None;

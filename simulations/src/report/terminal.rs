@@ -1,5 +1,7 @@
 //! The summary as text for a terminal with 100 columns.
 
+use std::collections::BTreeSet;
+
 use super::{analysis::Results, axes::varied, numbers, summary::Block, theory};
 use crate::results::Manifest;
 
@@ -127,6 +129,17 @@ fn comparisons(results: &Results) -> Vec<String> {
     lines
 }
 
+fn names_of_missing_values(results: &Results) -> String {
+    let mut names = BTreeSet::new();
+    for run in results.kept.runs() {
+        let measures = run.measures.iter().filter(|(_, value)| value.is_none());
+        names.extend(measures.map(|(name, _)| name.as_str()));
+        let series = run.series.iter().filter(|series| series.not_finite > 0);
+        names.extend(series.map(|series| series.name.as_str()));
+    }
+    Vec::from_iter(names).join(", ")
+}
+
 /// Remarks about missing, failed and left-out values.
 pub(super) fn notes(results: &Results) -> Vec<String> {
     let totals = results.kept.totals(results.manifest.totals.planned);
@@ -145,8 +158,9 @@ pub(super) fn notes(results: &Results) -> Vec<String> {
     }
     if totals.not_finite > 0 {
         notes.push(format!(
-            "{} values were NaN or infinite and are left out",
-            totals.not_finite
+            "{} values were NaN or infinite and are left out, of: {}",
+            totals.not_finite,
+            names_of_missing_values(results)
         ));
     }
     if totals.thinned > 0 {

@@ -4,7 +4,7 @@ use serde_json::json;
 use shoal_scheduler::recording::{Event, Request, read};
 use shoal_sim::links::Loss;
 
-use crate::live::{Live, quiet_file, service};
+use crate::live::{Live, quiet_file, replay, service};
 
 #[test]
 fn a_recording_has_no_payloads_and_no_hashes_of_them() {
@@ -84,10 +84,9 @@ fn a_full_recording_ends_within_its_size_and_can_be_read() {
     let file = live.file();
     assert!((11_000..=12_000).contains(&file.len()), "{}", file.len());
     let last = read(file.as_bytes()).unwrap().entries.pop().unwrap();
-    assert!(
-        last.event == Event::Clock && last.at_ms < 15_000,
-        "{last:?}"
-    );
+    assert!(last.event == Event::Full && last.at_ms < 15_000, "{last:?}");
+    let warnings = replay(&file, &[]).ending.warnings.join("\n");
+    assert!(warnings.contains("maximum size"), "{warnings}");
 }
 
 #[test]
