@@ -16,6 +16,7 @@ use super::{
     inner::{Inner, OwnIdentity, Settings},
     nearby,
     queues::{PacketQueue, StreamQueue},
+    runtime::Runtime,
 };
 use crate::{
     alpn,
@@ -132,14 +133,14 @@ fn open(
     server: quinn::ServerConfig,
     socket: UdpSocket,
 ) -> Result<quinn::Endpoint, BindError> {
-    let runtime = quinn::default_runtime()
-        .ok_or_else(|| BindError::Quic(io::Error::other("no tokio runtime")))?;
+    tokio::runtime::Handle::try_current()
+        .map_err(|error| BindError::Quic(io::Error::other(error)))?;
     let reset_key = Arc::new(ResetKey::of(&config.secret));
     let mut quic = quinn::EndpointConfig::new(reset_key);
     let most = datagram_max(config.listen.ip()).max(UDP_PAYLOAD_MIN);
     // This can't fail: the value is within QUIC's range.
     let _ = quic.max_udp_payload_size(most);
-    quinn::Endpoint::new(quic, Some(server), socket, runtime).map_err(BindError::Quic)
+    quinn::Endpoint::new(quic, Some(server), socket, Arc::new(Runtime)).map_err(BindError::Quic)
 }
 
 /// Opens a UDP socket with large buffers, which hold packets while this process is busy.

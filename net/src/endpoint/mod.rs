@@ -15,6 +15,7 @@ mod joiner;
 mod nearby;
 mod packets;
 mod queues;
+mod runtime;
 mod send;
 mod serve;
 mod voucher;

@@ -15,6 +15,7 @@ use shoal_scheduler::{
 use tokio::sync::mpsc;
 
 use super::{
+    alarm::Alarm,
     disk::DiskThread,
     enter::Entered,
     frontend::{Frontend, ServerTask},
@@ -106,6 +107,7 @@ impl Start {
             requests: frontend.requests,
             moves: moving,
             signals,
+            alarm: Alarm::new().map_err(|error| format!("can't create a timer: {error}"))?,
         };
         Ok((owner, sources, frontend.api))
     }

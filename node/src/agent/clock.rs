@@ -52,8 +52,8 @@ impl Clock {
     }
 
     /// The moment at which the monotonic time has this value.
-    pub(super) fn instant(&self, monotonic: Duration) -> tokio::time::Instant {
-        (self.start + monotonic).into()
+    pub(super) fn instant(&self, monotonic: Duration) -> Instant {
+        self.start + monotonic
     }
 }
 

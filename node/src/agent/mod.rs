@@ -4,6 +4,7 @@
 //! network, runtimes, planning) runs outside that task, and its results come back as inputs. No lock is held across an
 //! await, and nothing here decides anything about the cluster.
 
+mod alarm;
 mod assembling;
 mod audit;
 mod clock;

@@ -32,6 +32,7 @@ use shoal_scheduler::{
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
+    alarm::Alarm,
     clock::Clock,
     disk::DiskThread,
     ended::{Ended, Move},
@@ -58,7 +59,7 @@ use crate::{
 const VIEW_PACE: Duration = Duration::from_millis(50);
 /// How often to check which members are out of reach, and whether the clock was set.
 const REACH_PACE: Duration = Duration::from_millis(1_250);
-/// If the peer's timer wakes this task after this time, it does the next check early. Waking up costs more than the check.
+/// If another deadline wakes this task after this time, it does the next check early. Waking up costs more than the check.
 const REACH_PACE_MIN: Duration = Duration::from_millis(750);
 /// The maximum number of packets to take before the other sources get a turn.
 const PACKETS_IN_A_ROW: u32 = 64;
@@ -138,6 +139,7 @@ pub(super) struct Sources<'a> {
     pub(super) requests: Requests,
     pub(super) moves: mpsc::Receiver<Move>,
     pub(super) signals: &'a mut Signals,
+    pub(super) alarm: Alarm,
 }
 
 impl Owner {
@@ -148,15 +150,16 @@ impl Owner {
         pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut packets = 0;
         let mut save = tokio::time::interval(Duration::from_secs(1));
-        let mut reach = tokio::time::interval(REACH_PACE);
+        self.check_surroundings();
         let mut checked_at = Instant::now();
         let mut alive = tokio::time::interval(self.systemd.alive_every());
         loop {
-            let deadline = self
-                .peer
-                .next_deadline()
-                .unwrap_or(Duration::from_secs(3600));
-            let beacons = self.journal.next_deadline();
+            let deadlines = [self.peer.next_deadline(), self.journal.next_deadline()];
+            let deadlines = deadlines
+                .into_iter()
+                .flatten()
+                .map(|at| self.clock.instant(at));
+            let wake_at = deadlines.fold(checked_at + REACH_PACE, Instant::min);
             // The order matters: packets that have arrived must be handled before timers that are due.
             tokio::select! {
                 biased;
@@ -187,20 +190,9 @@ impl Owner {
                 Some(request) = sources.requests.leaving.recv() => self.leave(request),
                 Some(request) = sources.requests.entering.recv() => self.enter(request, &sources.addresses),
                 Some(to) = sources.moves.recv() => self.move_to(to),
-                () = tokio::time::sleep_until(self.clock.instant(deadline)) => {
-                    self.input(Input::Tick);
-                    if checked_at.elapsed() >= REACH_PACE_MIN {
-                        reach.reset();
-                        checked_at = Instant::now();
-                        self.check_surroundings();
-                    }
-                }
-                () = tokio::time::sleep_until(self.clock.instant(beacons.unwrap_or(deadline))), if beacons.is_some() => {
-                    self.tick_journal();
-                }
+                () = sources.alarm.wait_until(wake_at) => self.wake(&mut checked_at),
                 _ = pace.tick(), if self.view_due => self.publish_view(),
                 _ = save.tick(), if self.members.is_changed => self.write_members(),
-                _ = reach.tick() => self.check_surroundings(),
                 // All other sources had their turn.
                 () = std::future::ready(()), if packets >= PACKETS_IN_A_ROW => packets = 0,
             }
@@ -215,6 +207,21 @@ impl Owner {
                 self.write_members();
                 return (ended, self.disk);
             }
+        }
+    }
+
+    /// Does everything that is due. `checked_at`: the time of the last check of the surroundings.
+    fn wake(&mut self, checked_at: &mut Instant) {
+        let now = self.clock.now().monotonic;
+        if self.peer.next_deadline().is_some_and(|at| at <= now) {
+            self.input(Input::Tick);
+        }
+        if self.journal.next_deadline().is_some_and(|at| at <= now) {
+            self.tick_journal();
+        }
+        if checked_at.elapsed() >= REACH_PACE_MIN {
+            *checked_at = Instant::now();
+            self.check_surroundings();
         }
     }
 
