@@ -1,5 +1,5 @@
 //! Measures the time from the last action until all nodes agree, and continue to agree until the end of the run. Nodes
-//! agree if they see one another and hold the same registry.
+//! agree if they see one another, see no machine without an agent, and hold the same registry.
 
 use std::time::Duration;
 
@@ -45,7 +45,10 @@ impl Agreement {
             self.since = None;
         }
         let running = world.running();
-        let agree = world.registries_agree() && world.all_see(&running, &running);
+        let mut stopped = (0..world.machines.len()).filter(|one| !world.machines[*one].has_agent());
+        let is_seen = |machine: usize| running.iter().any(|by| world.all_see(&[*by], &[machine]));
+        let agree =
+            world.registries_agree() && world.all_see(&running, &running) && !stopped.any(is_seen);
         self.since = agree.then(|| self.since.unwrap_or(now));
     }
 

@@ -22,6 +22,7 @@ enum Sum {
     Memory,
     ReservedCpus,
     ReservedMemory,
+    FreeCpus,
     BusyMachines,
     BusyCpus,
     Demand,
@@ -41,6 +42,7 @@ impl Load {
             is_up * i128::from(self.size.memory_bytes),
             self.reserved.nano_cpus.into(),
             self.reserved.memory_bytes.into(),
+            is_up * (cpus - i128::from(self.reserved.nano_cpus)).max(0),
             is_busy,
             is_busy * cpus,
             self.demand,
@@ -109,7 +111,7 @@ impl Meter {
         let waiting = |sum: Sum| self.while_waiting[sum as usize];
         let (reserved, served) = (of(Sum::ReservedCpus), of(Sum::Demand) - of(Sum::Unserved));
         let memory = of(Sum::ReservedMemory) / of(Sum::Memory);
-        let free = 1.0 - waiting(Sum::ReservedCpus) / waiting(Sum::Cpus);
+        let free = waiting(Sum::FreeCpus) / waiting(Sum::Cpus);
         let busy = of(Sum::BusyMachines) / self.now.as_secs_f64();
         [
             ("cpu_reserved_share", reserved / of(Sum::Cpus)),

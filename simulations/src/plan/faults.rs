@@ -156,13 +156,16 @@ const fn any_one() -> Which {
 }
 
 impl FaultPlan {
-    /// Checks that the settings fit the kind of fault and this number of machines.
+    /// Checks that the settings fit the kind of fault, this number of machines, and the duration of the run.
     ///
     /// # Errors
     /// If a setting is missing, out of range, or does not fit the kind.
-    pub fn check(&self, machines: usize) -> Result<(), String> {
+    pub fn check(&self, machines: usize, duration: Time) -> Result<(), String> {
         use FaultKind as Kind;
         let kind = self.kind;
+        if self.at.0 >= duration.0 {
+            return Err("at: the run ends before this fault: make the fault earlier, or the duration longer".to_owned());
+        }
         if self.repeat > 0 && self.every.is_none() {
             return Err(
                 "`repeat` needs the setting `every`, the time between two repetitions".to_owned(),
@@ -202,6 +205,11 @@ impl FaultPlan {
             Which::Count(count) if *count > machines => Err(format!(
                 "machines: {count} are too many: there are only {machines} machines"
             )),
+            Which::Share(share) if share.0 > 0.0 && share.0 * (machines as f64) < 0.5 => {
+                Err(format!(
+                    "machines: this share of {machines} machines is less than one machine: use a larger share, or a number"
+                ))
+            }
             Which::Listed(listed) => match listed.iter().find(|one| !(1..=machines).contains(*one))
             {
                 Some(one) => Err(format!(

@@ -52,8 +52,8 @@ pub enum Measure {
     /// How long slots were without a task, how many tasks were started, and the maximum number of tasks that one slot
     /// had at the same time.
     Availability,
-    /// The time from the last deployment, fault or end of a fault until all nodes see one another and hold the same
-    /// registry.
+    /// The time from the last deployment, fault or end of a fault until all nodes see exactly the running ones, and
+    /// hold the same registry.
     Convergence,
     /// Packets and bytes that each node sends.
     Traffic,
@@ -167,7 +167,7 @@ impl Plan {
             .map_err(PlanError::new)?;
         for (place, fault) in self.faults.iter().enumerate() {
             fault
-                .check(machines)
+                .check(machines, self.duration)
                 .map_err(|error| PlanError::new(format!("faults.{place}: {error}")))?;
             if let Some(latency) = &fault.latency {
                 latency.build().map_err(PlanError::new)?;

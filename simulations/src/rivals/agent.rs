@@ -30,10 +30,14 @@ pub(crate) trait Agent: Debug + Send {
     }
 
     /// Whether this machine should run the slot. The slots of all services are numbered from 0.
+    ///
+    /// The slots are dealt out to the machines in turn, so that the load is as even as with Shoal. If a slot's machine is
+    /// missing, rendezvous hashing chooses another.
     fn owns(&self, turn: &Turn<'_>, slot: usize) -> bool {
-        let members = (0..turn.machines).filter(|one| *one == turn.me || self.sees(*one));
-        members.max_by_key(|one| xxh3_64_with_seed(&(slot as u64).to_le_bytes(), *one as u64))
-            == Some(turn.me)
+        let is_member = |one: &usize| *one == turn.me || self.sees(*one);
+        let score = |one: &usize| xxh3_64_with_seed(&(slot as u64).to_le_bytes(), *one as u64);
+        let usual = Some(slot % turn.machines).filter(is_member);
+        usual.or_else(|| (0..turn.machines).filter(is_member).max_by_key(score)) == Some(turn.me)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! `foca` and `shoal-membership` are the real libraries. The others are models, and the top of each file names its
 //! source. All except `managers` are only failure detectors. They get an ideal scheduler: each node knows every order at
-//! once, and runs the slots that rendezvous hashing gives it among the members that it sees.
+//! once, and computes its slots from the members that it sees.
 
 mod agent;
 mod foca_swim;

@@ -143,7 +143,8 @@ fn check_points(points: &[Point]) -> Result<(), ResultsError> {
         if names(point) != first {
             let first = first.join(", ");
             return bad(format!(
-                "point ({point}) has other axes than the first point ({first})"
+                "point ({point}) has other axes than the first point ({first}): the values of an axis must be of one \
+                 kind, for example only times, or only ranges such as \"1..1 ms\""
             ));
         }
         if !seen.insert(point) {

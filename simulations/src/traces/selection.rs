@@ -121,7 +121,12 @@ impl<'a> Selector<'a> {
         let left_s = row.lasts_s - self.age_s(row);
         // The sample depends only on the id. So all seeds get the same tasks, and a larger sample contains a smaller.
         let lot = (xxh3_64(&row.id.to_le_bytes()) >> 11) as f64 / (1_u64 << 53) as f64;
-        if submitted >= selection.duration || left_s <= 0.0 || lot >= selection.sample {
+        if submitted >= selection.duration || lot >= selection.sample {
+            return None;
+        }
+        if left_s <= 0.0 {
+            // Other tasks without time left have ended before the window.
+            self.workload.rows_skipped += u64::from(self.age_s(row) == 0.0);
             return None;
         }
         let reserved = row.asked.map(|asked| self.reservation(asked));

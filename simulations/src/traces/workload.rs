@@ -86,7 +86,7 @@ pub struct Workload {
     pub tasks: Vec<Task>,
     /// The number of selected tasks that were left out because they fit on no machine.
     pub unfit: u64,
-    /// The number of invalid rows that were skipped.
+    /// The number of rows that were skipped because they are invalid, or because their task takes no time.
     pub rows_skipped: u64,
 }
 

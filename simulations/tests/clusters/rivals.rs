@@ -65,6 +65,39 @@ fn shoals_failure_detector_alone_detects_a_crash_as_fast_as_the_whole_agent() {
 }
 
 #[test]
+fn the_ideal_scheduler_gives_each_machine_the_same_load() {
+    let plan = "duration = '5 s'
+        measure = ['balance']
+        cluster.nodes = 8
+        services = [{ name = 'web', replicas = 16 }]";
+    assert_eq!(mean("foca", plan, "load_max_over_mean", 1), 1.0);
+}
+
+#[test]
+fn nodes_have_not_converged_while_they_believe_a_dead_machine_alive() {
+    let plan = crash(4, 2, 30).replace("'healing'", "'convergence'");
+    for system in ["shoal", "foca"] {
+        let [converged, detected] =
+            ["converged_s", "all_detected_s_mean"].map(|name| mean(system, &plan, name, 1));
+        assert_between(detected, converged, detected + 0.5);
+    }
+}
+
+#[test]
+fn a_fault_that_would_not_happen_is_refused() {
+    for (setting, said) in [
+        ("at = '9 s'", "ends before"),
+        ("machines = '1 %'", "less than one machine"),
+    ] {
+        let text = format!(
+            "title = 'test'\nduration = '9 s'\nmeasure = ['traffic']\ncluster.nodes = 3\nfaults = [{{ kind = 'crash', {setting} }}]"
+        );
+        let error = PlanText::parse(&text).unwrap_err().to_string();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[test]
 fn lifeguard_prevents_nearly_all_false_positives_of_slow_members() {
     let plan = "duration = '70 s'
         measure = ['stability']

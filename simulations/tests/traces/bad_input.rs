@@ -52,6 +52,15 @@ fn an_invalid_row_is_named_or_else_skipped_and_counted() {
 }
 
 #[test]
+fn a_task_that_takes_no_time_is_counted_as_skipped() {
+    let folder = Folder::with(&[task(1, 0, 9, 1, 1), task(2, 3, 0, 1, 1)]);
+    folder.run(STUDY, "").has(
+        0.0,
+        &[("trace_rows_skipped", 1.0), ("tasks_submitted", 1.0)],
+    );
+}
+
+#[test]
 fn other_units_are_refused_until_the_plan_names_them() {
     let tasks = [task(1, 0, 20, 6, 8), task(2, 7, 20, 6, 8)];
     let expected = Folder::with(&tasks).run(STUDY, "");
