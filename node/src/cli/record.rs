@@ -13,7 +13,7 @@ use std::{
 use clap::Args;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use shoal_membership::NodeId;
-use shoal_scheduler::recording::{BYTES_MAX, DURATION_MAX, Page, Recorder, Request};
+use shoal_scheduler::recording::{BYTES_MAX, DURATION_MAX, Page, Recorder, Request, UNHEARD_MAX};
 use tokio::{
     signal::unix::{SignalKind, signal},
     time::{Instant, MissedTickBehavior, interval, sleep},
@@ -78,8 +78,8 @@ pub(crate) async fn run(session: &mut Session, args: RecordArgs) -> Result<(), C
     for warning in recording.warnings(args.max_size) {
         session.out.note(&format!("warning: {warning}"))?;
     }
-    let seconds = recording.began.elapsed().as_secs();
-    let lines = recording.recorder.end();
+    let seconds = recording.recorder.length().as_secs();
+    let lines = recording.recorder.end(recording.began.elapsed());
     let written = recording.file.write_all(&lines);
     let synced = written.and_then(|()| recording.file.sync_all());
     synced.map_err(|error| cannot_write(&args.file, &error))?;
@@ -217,7 +217,14 @@ impl<'a> Recording<'a> {
         let advice = size_advice(max_size);
         let full =
             is_full.then(|| format!("the recording has ended because the file is full: {advice}"));
-        unanswered.chain(full).collect()
+        let unheard = self.began.elapsed().saturating_sub(self.recorder.length());
+        let missing = (unheard > UNHEARD_MAX && !self.recorder.is_full()).then(|| {
+            format!(
+                "the last {} s are missing, because this machine's agent did not answer: record on a machine that stays up",
+                unheard.as_secs()
+            )
+        });
+        unanswered.chain(full).chain(missing).collect()
     }
 }
 
@@ -230,8 +237,12 @@ const fn size_advice(max_size: u64) -> &'static str {
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> CliError {
+    let advice = match error.kind() {
+        std::io::ErrorKind::AlreadyExists => "Name a new file",
+        _ => "Name a new file on a disk with room",
+    };
     CliError::failed(format!(
-        "can't write the recording to {}: {error}. Name a new file on a disk with room",
+        "can't write the recording to {}: {error}. {advice}",
         path.display()
     ))
 }

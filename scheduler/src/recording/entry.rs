@@ -118,12 +118,16 @@ pub enum Event {
     },
     /// A task of this node needed `ms` milliseconds to start. This includes the wait for its health check.
     StartTook { ms: u64, service: Option<ServiceId> },
+    /// A task of this node was stopped after `ms` milliseconds, before it had started.
+    StartCancelled { ms: u64, service: ServiceId },
     /// A task of this node needed `ms` milliseconds to stop.
     StopTook { ms: u64 },
     /// Up to `count` events of the node are missing: its journal was full, or the recorder could not fetch all of it.
     Gap { count: u64 },
     /// The recording has lasted at least until now.
     Clock,
+    /// The recording ends here. The recorder has gone on for `unheard_ms` milliseconds without an answer from any node.
+    End { unheard_ms: u64 },
     /// The recording ends here because it has reached its maximum size or length.
     Full,
     /// An event of a later version.

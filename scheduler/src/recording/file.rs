@@ -13,6 +13,9 @@ pub const BYTES_MAX: u64 = 64 << 20;
 /// The maximum length of a recording.
 pub const DURATION_MAX: Duration = Duration::from_secs(31 * 86_400);
 
+/// If the recorder gets no answers for longer than this before its end, users are told that this time is missing.
+pub const UNHEARD_MAX: Duration = Duration::from_secs(5);
+
 const FORMAT: &str = "shoal-recording";
 
 /// The first line of a recording.

@@ -22,7 +22,7 @@ mod tasks;
 
 pub use beacon::MEMBERS_MAX;
 pub use entry::{Entry, Event, Stop};
-pub use file::{BYTES_MAX, DURATION_MAX, Header, ReadError, Recording, VERSION, read};
+pub use file::{BYTES_MAX, DURATION_MAX, Header, ReadError, Recording, UNHEARD_MAX, VERSION, read};
 pub use journal::Journal;
 pub use page::{Agent, Page, Request};
 pub use recorder::Recorder;

@@ -218,6 +218,12 @@ impl Recorder {
         self.is_full
     }
 
+    /// The time of the last page, since the beginning.
+    #[must_use]
+    pub const fn length(&self) -> Duration {
+        Duration::from_millis(self.times_ms.0)
+    }
+
     /// Takes the new lines of the file.
     pub fn take_lines(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.lines)
@@ -225,14 +231,14 @@ impl Recorder {
 
     /// Ends the recording at the time of the last page. Returns the last lines of the file.
     #[must_use]
-    pub fn end(mut self) -> Vec<u8> {
+    pub fn end(mut self, now: Duration) -> Vec<u8> {
         for node in self.sources.keys().copied().collect::<Vec<_>>() {
             self.add_unread(node);
         }
-        let last = if self.is_full {
-            Event::Full
-        } else {
-            Event::Clock
+        let unheard_ms = millis(now).saturating_sub(self.times_ms.0);
+        let last = match self.is_full {
+            true => Event::Full,
+            false => Event::End { unheard_ms },
         };
         (self.is_full, self.bytes_left) = (false, LAST_LINE_BYTES);
         self.add(self.times_ms.0, self.first_node, last);

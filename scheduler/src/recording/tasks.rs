@@ -10,18 +10,31 @@ use crate::{
     task::{REPORTED_MAX, Slot, TaskId, TaskState},
 };
 
-/// The tasks that are starting or stopping, each with the time at which the runtime was told so.
+/// The tasks that are starting or stopping.
 #[derive(Debug, Default)]
-pub(super) struct Stopwatches(BTreeMap<TaskId, Duration>);
+pub(super) struct Stopwatches(BTreeMap<TaskId, Stopwatch>);
+
+#[derive(Clone, Copy, Debug)]
+enum Stopwatch {
+    /// The runtime was told to start the task at this time.
+    Start(Duration),
+    /// The runtime was told to stop the task at this time.
+    Stop(Duration),
+    /// The task had been starting for this long when the runtime was told to stop it.
+    Cancelled(Duration),
+}
 
 impl Stopwatches {
     pub(super) fn watch_effect(&mut self, effect: &Effect, now: Duration) {
         match effect {
             Effect::Start(start) if self.0.len() < REPORTED_MAX => {
-                self.0.insert(start.report.id, now);
+                self.0.insert(start.report.id, Stopwatch::Start(now));
             }
             Effect::Stop(task) if self.0.len() < REPORTED_MAX => {
-                self.0.insert(*task, now);
+                let stopwatch = self.0.entry(*task).or_insert(Stopwatch::Stop(now));
+                if let Stopwatch::Start(at) = *stopwatch {
+                    *stopwatch = Stopwatch::Cancelled(now.saturating_sub(at));
+                }
             }
             Effect::Remove(task) => {
                 self.0.remove(task);
@@ -39,13 +52,23 @@ impl Stopwatches {
     ) -> Option<Event> {
         let task = peer.local_tasks().find(|one| one.report.id == change.task);
         let task = task.filter(|task| !task.report.state.is_terminal())?;
-        let mut took = || Some(millis(now.saturating_sub(self.0.remove(&change.task)?)));
+        let (since, service) = (|at| millis(now.saturating_sub(at)), task.report.service);
         match (change.state, task.is_stopping()) {
-            (TaskState::Running, false) => Some(Event::StartTook {
-                ms: took()?,
-                service: Some(task.report.service),
-            }),
-            (state, true) if state.is_terminal() => Some(Event::StopTook { ms: took()? }),
+            (TaskState::Running, false) => match self.0.remove(&change.task)? {
+                Stopwatch::Start(at) => Some(Event::StartTook {
+                    ms: since(at),
+                    service: Some(service),
+                }),
+                Stopwatch::Stop(_) | Stopwatch::Cancelled(_) => None,
+            },
+            (state, true) if state.is_terminal() => match self.0.remove(&change.task)? {
+                Stopwatch::Stop(at) => Some(Event::StopTook { ms: since(at) }),
+                Stopwatch::Cancelled(after) => Some(Event::StartCancelled {
+                    ms: millis(after),
+                    service,
+                }),
+                Stopwatch::Start(_) => None,
+            },
             // `Shutdown` is missing here, because it means that a fence has ended the task for lack of a lease.
             (state @ (TaskState::Complete | TaskState::Failed | TaskState::Rejected), false) => {
                 self.0.remove(&change.task);
@@ -53,7 +76,6 @@ impl Stopwatches {
                     Slot::Number(number) => number,
                     Slot::Node(_) => 0,
                 };
-                let service = task.report.service;
                 Some(Event::TaskEnded {
                     service,
                     slot,

@@ -60,7 +60,7 @@ pub(crate) fn in_replay(recording: &Recording) -> Vec<Consequence> {
     let ending = replay.run(1, &mut |at, happening| match happening {
         Happening::Down { by, node } => all.push(death(at, &by, &node)),
         Happening::Start { slot, on, .. } => all.push(start(at, &slot, &on)),
-        Happening::Cause(_) | Happening::Up { .. } => {}
+        Happening::Cause(_) | Happening::Up { .. } | Happening::Stays { .. } => {}
     });
     for warning in ending.warnings {
         println!("warning: {warning}");

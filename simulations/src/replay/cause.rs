@@ -71,6 +71,21 @@ pub(super) enum RecordedOrder {
 }
 
 impl Cause {
+    /// The node to which a recorded cause has happened. `None` for links, and for the causes of `--what-if`.
+    pub(super) const fn node(&self) -> Option<usize> {
+        match *self {
+            Self::Start(node, _)
+            | Self::Stop(node, _)
+            | Self::Kill(node)
+            | Self::PowerCut(node)
+            | Self::Stall(node, _)
+            | Self::Disk(node, _)
+            | Self::Order(node, _)
+            | Self::TaskEnds(TaskEnd { node, .. }) => Some(node),
+            _ => None,
+        }
+    }
+
     /// A sentence for users. `None`: the cause is too common to show.
     pub(super) fn describe(&self, names: &[String]) -> Option<String> {
         let of = |node: &usize, what: &str| format!("{} {what}", names[*node]);

@@ -30,6 +30,13 @@ pub enum Happening {
         /// The slot's previous node, if the slot has moved.
         from: Option<String>,
     },
+    /// The new task of a slot has ended, and an older one goes on.
+    Stays {
+        /// The slot.
+        slot: String,
+        /// The node of the older task.
+        on: String,
+    },
 }
 
 impl fmt::Display for Happening {
@@ -38,6 +45,7 @@ impl fmt::Display for Happening {
             Self::Cause(text) => write!(f, "cause   {text}"),
             Self::Down { by, node } => write!(f, "death   {by} finds {node} dead"),
             Self::Up { by, node } => write!(f, "alive   {by} finds {node} alive"),
+            Self::Stays { slot, on } => write!(f, "stay    {slot} stays on {on}"),
             Self::Start { slot, on, from } => match from {
                 Some(from) => write!(f, "move    {slot} from {from} to {on}"),
                 None => write!(f, "start   {slot} on {on}"),

@@ -55,7 +55,10 @@ impl Replay {
         let mut watcher = Watcher::new(&mut stage);
         for (at, cause) in &script.causes {
             watcher.run_until(&mut stage, BEGINNING + *at, report);
-            if let Some(text) = cause.describe(&script.names) {
+            if let Some(mut text) = cause.describe(&script.names) {
+                if cause.node().is_some_and(|node| stage.dead.contains(&node)) {
+                    text.push_str(" (in the recording; here this machine is dead)");
+                }
                 report(*at, Happening::Cause(text));
             }
             stage.act(cause);

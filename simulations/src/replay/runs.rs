@@ -81,7 +81,7 @@ fn add_own_entry(runs: &mut Vec<Run>, entry: &Entry, indexes: &BTreeMap<NodeId, 
     let Some(run) = runs.last_mut() else { return };
     match &entry.event {
         // These are no signs of life: the last lines of a recording may name nodes that are gone.
-        Event::Clock | Event::Full | Event::Gap { .. } => return,
+        Event::Clock | Event::End { .. } | Event::Full | Event::Gap { .. } => return,
         Event::Recorded => run.recorded_at = run.recorded_at.or(Some(at)),
         Event::Stalled { ms } => run
             .stalls

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use shoal_membership::{NodeId, Profile};
 use shoal_scheduler::{
-    recording::{Entry, Event, MEMBERS_MAX, Recording},
+    recording::{Entry, Event, MEMBERS_MAX, Recording, UNHEARD_MAX},
     spec::{Availability, ServiceSpec},
     task::ServiceId,
     view::NodeFacts,
@@ -87,6 +87,12 @@ impl Script {
         }
         script.causes.retain(|(at, _)| *at <= script.length);
         delays::remove_peaks(&mut script.causes, script.members);
+        if !entries
+            .iter()
+            .any(|entry| matches!(entry.event, Event::End { .. } | Event::Full))
+        {
+            script.warn("the recording has no end: the recorder was killed, or is still running");
+        }
         if recording.is_truncated {
             script.warn("the last line of the recording is incomplete, and is left out");
         }
@@ -191,6 +197,13 @@ impl Script {
                 let name = &self.names[node];
                 self.warn(format!(
                     "some events of {name} are missing: its journal was full, or was not fetched to its end"
+                ));
+                return None;
+            }
+            Event::End { unheard_ms } if Duration::from_millis(unheard_ms) > UNHEARD_MAX => {
+                let seconds = unheard_ms / 1_000;
+                self.warn(format!(
+                    "the last {seconds} s are missing: the recorder's own agent did not answer"
                 ));
                 return None;
             }

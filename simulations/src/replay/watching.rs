@@ -86,6 +86,7 @@ impl Watcher {
             return;
         }
         let slot_of = |task: &SimTask| slot_name(&task.spec.name, task.report.slot);
+        let at = stage.world.now().saturating_sub(BEGINNING);
         let now = live().map(|task| (task.report.id, slot_of(task)));
         let known = std::mem::replace(&mut self.tasks[node], now.collect());
         for task in live().filter(|task| !known.contains_key(&task.report.id)) {
@@ -97,10 +98,7 @@ impl Watcher {
             };
             let from = before.filter(|from| *from != node && !is_here);
             let from = from.map(|from| names[from].clone());
-            let (at, on) = (
-                stage.world.now().saturating_sub(BEGINNING),
-                names[node].clone(),
-            );
+            let on = names[node].clone();
             report(at, Happening::Start { slot, on, from });
         }
         let ended = known
@@ -115,8 +113,13 @@ impl Watcher {
                     of == slot && machine.tasks.get(id).is_some_and(|task| !task.is_over)
                 })
             };
-            if let Some(other) = (0..names.len()).find(runs) {
-                self.holders.insert(slot.clone(), other);
+            if let Some(other) = (0..names.len()).find(runs)
+                && let Some(holder) = self.holders.get_mut(slot)
+                && std::mem::replace(holder, other) == node
+                && other != node
+            {
+                let (slot, on) = (slot.clone(), names[other].clone());
+                report(at, Happening::Stays { slot, on });
             }
         }
     }

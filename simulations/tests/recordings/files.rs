@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::live::{prepare, quiet_file, replay};
+use crate::live::{Live, prepare, quiet_file, replay};
 
 /// Runs `shoal-sim replay` with a file. Returns the exit status, and all output.
 pub(crate) fn run(file: &str, more: &[&str]) -> (i32, String) {
@@ -54,7 +54,7 @@ fn new_keys_and_events_and_an_incomplete_last_line_are_skipped() {
     let last = grown.lines().last().unwrap();
     let file = format!(
         "{grown}{}\n{}",
-        last.replace("clock", "eclipse"),
+        last.replace("\"end\"", "\"eclipse\""),
         &last[..20]
     );
     let ending = replay(&file, &[]).ending;
@@ -128,4 +128,21 @@ fn times_that_go_back_and_huge_numbers_do_no_harm() {
         file += &format!("{{\"at_ms\":{at}000,\"node\":{node},{event}}}\n");
     }
     assert!(!replay(&file, &[]).causes.is_empty());
+}
+
+#[test]
+fn a_replay_says_if_the_end_of_the_recording_is_missing() {
+    let warnings = |file: &str| replay(file, &[]).ending.warnings.join("\n");
+    let mut live = Live::new();
+    live.record(1 << 20);
+    live.run(2);
+    live.world.cut_power(0);
+    live.run(8);
+    let file = live.file();
+    assert!(
+        warnings(&file).contains("the last 8 s are missing"),
+        "{file}"
+    );
+    let (killed, _) = file.trim_end().rsplit_once('\n').unwrap();
+    assert!(warnings(killed).contains("the recorder was killed"));
 }

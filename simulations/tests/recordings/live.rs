@@ -228,7 +228,8 @@ impl Live {
 
     /// Ends the recording, and returns its file.
     pub(crate) fn file(&mut self) -> String {
-        String::from_utf8(self.recorder.take().unwrap().0.end()).unwrap()
+        let (recorder, began) = self.recorder.take().unwrap();
+        String::from_utf8(recorder.end(self.world.now() - began)).unwrap()
     }
 }
 
@@ -250,6 +251,7 @@ pub(crate) struct Replayed {
     pub(crate) causes: Vec<String>,
     pub(crate) deaths: Vec<(Duration, String, String)>,
     pub(crate) starts: Vec<(Duration, String, String)>,
+    pub(crate) stays: Vec<String>,
     pub(crate) ending: Ending,
 }
 
@@ -267,6 +269,7 @@ pub(crate) fn replay(file: &str, changes: &[&str]) -> Replayed {
             Happening::Cause(text) => all.causes.push(text),
             Happening::Down { by, node } => all.deaths.push((at, by, node)),
             Happening::Start { slot, on, .. } => all.starts.push((at, slot, on)),
+            Happening::Stays { slot, .. } => all.stays.push(slot),
             Happening::Up { .. } => {}
         });
     Replayed { ending, ..all }

@@ -41,7 +41,7 @@ fn a_quiet_cluster_adds_nothing_to_its_recording() {
     let entries = read(quiet_file().as_bytes()).unwrap().entries;
     let late: Vec<_> = entries.iter().filter(|entry| entry.at_ms > 2_000).collect();
     assert!(
-        matches!(late[..], [last] if last.event == Event::Clock),
+        matches!(late[..], [last] if matches!(last.event, Event::End { .. })),
         "{late:?}"
     );
 }

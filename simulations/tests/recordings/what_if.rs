@@ -1,5 +1,7 @@
 //! Changes to a recording in which nothing has happened.
 
+use shoal_scheduler::recording::{Entry, Event, read};
+
 use crate::live::{prepare, quiet_file, replay};
 
 #[test]
@@ -125,6 +127,34 @@ fn a_service_that_starts_slowly_does_not_slow_the_others() {
         + &slow(20, &other.replace('0', "1"));
     let running = replay(&file, &["dies=n2@5s"]).ending.running;
     assert_eq!(running.values().flatten().count(), 7);
+}
+
+#[test]
+fn a_service_whose_only_start_was_cancelled_starts_slowly() {
+    let entries = read(quiet_file().as_bytes()).unwrap().entries;
+    let cancelled = entries.iter().find_map(|entry| match entry.event {
+        Event::Service { id: service, .. } => Some(Entry {
+            event: Event::StartCancelled {
+                ms: 60_000,
+                service,
+            },
+            ..entry.clone()
+        }),
+        _ => None,
+    });
+    let file = format!("{}{}\n", quiet_file(), serde_json::json!(cancelled));
+    let replayed = replay(&file, &["dies=n2@5s"]);
+    let running = replayed.ending.running.values().flatten().count();
+    assert!(
+        running < 7 && running + replayed.starts.len() == 7,
+        "{replayed:?}"
+    );
+}
+
+#[test]
+fn a_replay_says_when_a_second_copy_of_a_slot_ends() {
+    assert!(replay(quiet_file(), &["dies=n2@5s"]).stays.is_empty());
+    assert!(!replay(quiet_file(), &["loss=100%@2s..8s"]).stays.is_empty());
 }
 
 #[test]
