@@ -158,6 +158,12 @@ impl Streams {
 pub struct Inbox(pub(crate) mpsc::Receiver<Event>);
 
 impl Inbox {
+    /// Whether no event is waiting.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The next event. `None` once the last clone of the endpoint is dropped.
     ///
     /// Cancel safe: no event is lost if the future is dropped.

@@ -43,7 +43,7 @@ impl quinn::Runtime for Runtime {
     }
 }
 
-/// If Tokio postpones a timer, its thread still wakes up at the old time. So this timer is replaced instead.
+/// If Tokio postpones a timer, its thread still wakes up at the old time. So `reset` creates a new `Sleep` instead.
 #[derive(Debug)]
 struct Timer(Pin<Box<Sleep>>);
 

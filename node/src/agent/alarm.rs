@@ -1,4 +1,4 @@
-//! The timer of the peer's owner, which is a timer of the kernel.
+//! A timerfd for the loop of the peer's owner.
 //!
 //! A Tokio timer of over 64 ms wakes up its thread twice, and once more if it is postponed. In an idle agent, these
 //! wake-ups would take a tenth of the processor time.
@@ -18,7 +18,7 @@ const LATE_BY: Duration = Duration::from_millis(1);
 /// A timer that can be set again and again.
 pub(super) struct Alarm {
     timer: TimerFd,
-    /// The same timer. Tokio waits for it as for a pipe, because its type for other files needs unsafe code.
+    /// The same timer. Tokio waits for it as for a pipe, because `AsyncFd::register` is unsafe.
     rings: pipe::Receiver,
     set_for: Option<Instant>,
 }

@@ -58,9 +58,9 @@ use crate::{
 /// The minimum time between two updates of the view for readers. After an order, the view is updated at once.
 const VIEW_PACE: Duration = Duration::from_millis(50);
 /// How often to check which members are out of reach, and whether the clock was set.
-const REACH_PACE: Duration = Duration::from_millis(1_250);
-/// If another deadline wakes this task after this time, it does the next check early. Waking up costs more than the check.
-const REACH_PACE_MIN: Duration = Duration::from_millis(750);
+const CHECK_PACE: Duration = Duration::from_millis(1_250);
+/// If this task wakes up anyway and the last check is this old, it checks early. Waking up costs more than the check.
+const CHECK_PACE_MIN: Duration = Duration::from_millis(750);
 /// The maximum number of packets to take before the other sources get a turn.
 const PACKETS_IN_A_ROW: u32 = 64;
 /// The maximum number of queued inputs to take before the other sources get a turn.
@@ -150,6 +150,7 @@ impl Owner {
         pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut packets = 0;
         let mut save = tokio::time::interval(Duration::from_secs(1));
+        save.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.check_surroundings();
         let mut checked_at = Instant::now();
         let mut alive = tokio::time::interval(self.systemd.alive_every());
@@ -159,7 +160,7 @@ impl Owner {
                 .into_iter()
                 .flatten()
                 .map(|at| self.clock.instant(at));
-            let wake_at = deadlines.fold(checked_at + REACH_PACE, Instant::min);
+            let wake_at = deadlines.fold(checked_at + CHECK_PACE, Instant::min);
             // The order matters: packets that have arrived must be handled before timers that are due.
             tokio::select! {
                 biased;
@@ -167,9 +168,9 @@ impl Owner {
                 // This task sends the heartbeats itself, so that systemd notices if the task is stuck.
                 _ = alive.tick() => self.systemd.alive(),
                 Some(incoming) = sources.inbox.recv(), if packets < PACKETS_IN_A_ROW => {
-                    packets += 1;
                     self.receive(incoming);
                     sources.addresses.seen_at(self.seen_by.agreed());
+                    packets = if sources.inbox.is_empty() { 0 } else { packets + 1 };
                 }
                 Some(input) = sources.inputs.recv() => self.input(input),
                 // This comes before the events of the runtimes: they may be about tasks that are adopted here.
@@ -190,7 +191,11 @@ impl Owner {
                 Some(request) = sources.requests.leaving.recv() => self.leave(request),
                 Some(request) = sources.requests.entering.recv() => self.enter(request, &sources.addresses),
                 Some(to) = sources.moves.recv() => self.move_to(to),
-                () = sources.alarm.wait_until(wake_at) => self.wake(&mut checked_at),
+                () = sources.alarm.wait_until(wake_at) => {
+                    self.handle_deadlines(&mut checked_at);
+                    // Otherwise deadlines that are always due would keep all packets out.
+                    packets = 0;
+                }
                 _ = pace.tick(), if self.view_due => self.publish_view(),
                 _ = save.tick(), if self.members.is_changed => self.write_members(),
                 // All other sources had their turn.
@@ -211,7 +216,7 @@ impl Owner {
     }
 
     /// Does everything that is due. `checked_at`: the time of the last check of the surroundings.
-    fn wake(&mut self, checked_at: &mut Instant) {
+    fn handle_deadlines(&mut self, checked_at: &mut Instant) {
         let now = self.clock.now().monotonic;
         if self.peer.next_deadline().is_some_and(|at| at <= now) {
             self.input(Input::Tick);
@@ -219,7 +224,7 @@ impl Owner {
         if self.journal.next_deadline().is_some_and(|at| at <= now) {
             self.tick_journal();
         }
-        if checked_at.elapsed() >= REACH_PACE_MIN {
+        if checked_at.elapsed() >= CHECK_PACE_MIN {
             *checked_at = Instant::now();
             self.check_surroundings();
         }

@@ -78,7 +78,7 @@ pub(crate) async fn run(session: &mut Session, args: RecordArgs) -> Result<(), C
     for warning in recording.warnings(args.max_size) {
         session.out.note(&format!("warning: {warning}"))?;
     }
-    let seconds = recording.recorder.length().as_secs();
+    let seconds = recording.recorder.last_page_at().as_secs();
     let lines = recording.recorder.end(recording.began.elapsed());
     let written = recording.file.write_all(&lines);
     let synced = written.and_then(|()| recording.file.sync_all());
@@ -217,7 +217,10 @@ impl<'a> Recording<'a> {
         let advice = size_advice(max_size);
         let full =
             is_full.then(|| format!("the recording has ended because the file is full: {advice}"));
-        let unheard = self.began.elapsed().saturating_sub(self.recorder.length());
+        let unheard = self
+            .began
+            .elapsed()
+            .saturating_sub(self.recorder.last_page_at());
         let missing = (unheard > UNHEARD_MAX && !self.recorder.is_full()).then(|| {
             format!(
                 "the last {} s are missing, because this machine's agent did not answer: record on a machine that stays up",

@@ -220,7 +220,7 @@ impl Recorder {
 
     /// The time of the last page, since the beginning.
     #[must_use]
-    pub const fn length(&self) -> Duration {
+    pub const fn last_page_at(&self) -> Duration {
         Duration::from_millis(self.times_ms.0)
     }
 

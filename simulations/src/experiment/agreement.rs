@@ -1,5 +1,5 @@
 //! Measures the time from the last action until all nodes agree, and continue to agree until the end of the run. Nodes
-//! agree if they see one another, see no machine without an agent, and hold the same registry.
+//! agree if they see one another, consider every stopped agent dead, and hold the same registry.
 
 use std::time::Duration;
 

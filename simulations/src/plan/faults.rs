@@ -207,7 +207,7 @@ impl FaultPlan {
             )),
             Which::Share(share) if share.0 > 0.0 && share.0 * (machines as f64) < 0.5 => {
                 Err(format!(
-                    "machines: this share of {machines} machines is less than one machine: use a larger share, or a number"
+                    "machines: this share of {machines} machines rounds to no machine: use a larger share, or a number"
                 ))
             }
             Which::Listed(listed) => match listed.iter().find(|one| !(1..=machines).contains(*one))

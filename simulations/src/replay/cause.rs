@@ -71,7 +71,7 @@ pub(super) enum RecordedOrder {
 }
 
 impl Cause {
-    /// The node to which a recorded cause has happened. `None` for links, and for the causes of `--what-if`.
+    /// The node to which a recorded cause has happened. `None` for links, facts, and the causes of `--what-if`.
     pub(super) const fn node(&self) -> Option<usize> {
         match *self {
             Self::Start(node, _)

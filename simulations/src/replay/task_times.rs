@@ -8,7 +8,7 @@ use crate::Runtime;
 
 /// A runtime whose times lie between the first and the third quartile of the recorded times. Each service has its own
 /// start times, since a health check can make them much longer. If all its starts were cancelled, it gets twice the time
-/// of the longest attempt. A service without any start gets the times of the fastest one.
+/// of the longest attempt. A service with no start, or only with short attempts, gets the times of the fastest one.
 pub(super) fn runtime(entries: &[Entry]) -> Runtime {
     let (mut starts, mut stops, mut names) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
     let mut cancelled = BTreeMap::new();

@@ -158,7 +158,7 @@ pub(super) fn notes(results: &Results) -> Vec<String> {
     }
     if totals.not_finite > 0 {
         notes.push(format!(
-            "{} values were NaN or infinite and are left out, of: {}",
+            "{} values were NaN or infinite and are left out. Affected measures: {}",
             totals.not_finite,
             names_of_missing_values(results)
         ));

@@ -125,7 +125,7 @@ impl<'a> Selector<'a> {
             return None;
         }
         if left_s <= 0.0 {
-            // Other tasks without time left have ended before the window.
+            // Count only tasks of duration 0. The others have ended before the window.
             self.workload.rows_skipped += u64::from(self.age_s(row) == 0.0);
             return None;
         }

@@ -87,7 +87,7 @@ fn nodes_have_not_converged_while_they_believe_a_dead_machine_alive() {
 fn a_fault_that_would_not_happen_is_refused() {
     for (setting, said) in [
         ("at = '9 s'", "ends before"),
-        ("machines = '1 %'", "less than one machine"),
+        ("machines = '1 %'", "rounds to no machine"),
     ] {
         let text = format!(
             "title = 'test'\nduration = '9 s'\nmeasure = ['traffic']\ncluster.nodes = 3\nfaults = [{{ kind = 'crash', {setting} }}]"

@@ -26,7 +26,7 @@ fn the_summary_fits_a_terminal_and_mentions_missing_runs() {
         "hold_down: on - off",
         "excludes 0",
         "4 runs failed",
-        "6 values were NaN or infinite and are left out, of: moved_tasks",
+        "6 values were NaN or infinite and are left out. Affected measures: moved_tasks",
     ] {
         assert!(text.contains(part), "{part} is missing:\n{text}");
     }
