@@ -54,9 +54,10 @@ impl Podman {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let folder = self.folder.path();
-        let mut command = Command::new("unshare");
+        // Linux shares the processors out among sessions. In the session of all tests and compilers, Podman would starve.
+        let mut command = Command::new("setsid");
         command
-            .args(["--net", "podman", "--root"])
+            .args(["unshare", "--net", "podman", "--root"])
             .arg(folder.join("root"))
             .arg("--runroot")
             .arg(folder.join("run"))

@@ -68,22 +68,19 @@ impl Engine {
         file.modified().ok()?.duration_since(UNIX_EPOCH).ok()
     }
 
-    /// Connects to the engine and asks for its description, within the time `limit`. [`Engine::up`] returns the
-    /// connection only after [`Engine::set`].
+    /// Connects to the engine and asks for its description. [`Engine::up`] returns the connection only after
+    /// [`Engine::set`].
+    ///
+    /// Each of the three requests may take the time `limit`. Podman asks the package manager for each answer, which takes
+    /// seconds on a busy machine.
     pub(super) async fn greet(&self, limit: Duration) -> Result<(Docker, EngineFacts), NoEngine> {
-        let greeting = async {
-            let path = self.socket.display().to_string();
-            let docker =
-                Docker::connect_with_unix(&path, ANSWER_TIME_MAX.as_secs(), API_DEFAULT_VERSION)?;
-            let docker = docker.negotiate_version().await?;
-            let (info, version) = (docker.info().await?, docker.version().await?);
-            Ok::<_, Error>((docker, info, version))
-        };
-        let (docker, info, engine_version) = match tokio::time::timeout(limit, greeting).await {
-            Ok(Ok(known)) => known,
-            Ok(Err(error)) => return Err(self.reason_of(&error)),
-            Err(_) => return Err(self.down(NO_ANSWER)),
-        };
+        let path = self.socket.display().to_string();
+        let docker =
+            Docker::connect_with_unix(&path, ANSWER_TIME_MAX.as_secs(), API_DEFAULT_VERSION);
+        let docker = docker.map_err(|error| self.reason_of(&error))?;
+        let docker = self.answer(limit, docker.negotiate_version()).await?;
+        let info = self.answer(limit, docker.info()).await?;
+        let engine_version = self.answer(limit, docker.version()).await?;
         let socket = self.socket.clone();
         let version = docker.client_version();
         if version < OLDEST {
@@ -95,6 +92,18 @@ impl Engine {
                 socket,
                 os: os.to_owned(),
             }),
+        }
+    }
+
+    /// Waits for the answer to a request, at most for the time `limit`.
+    async fn answer<T>(
+        &self,
+        limit: Duration,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, NoEngine> {
+        match tokio::time::timeout(limit, request).await {
+            Ok(answer) => answer.map_err(|error| self.reason_of(&error)),
+            Err(_) => Err(self.down(NO_ANSWER)),
         }
     }
 

@@ -58,6 +58,8 @@ struct Fake {
     status: StatusCode,
     /// While this is true, the engine does not answer.
     hangs: Arc<AtomicBool>,
+    /// How long each answer takes.
+    delay: Option<Duration>,
     /// The process of its container.
     pid: u32,
     /// Whether its container was stopped.
@@ -91,6 +93,7 @@ impl Default for Fake {
             refusal: "",
             status: StatusCode::INTERNAL_SERVER_ERROR,
             hangs: Arc::default(),
+            delay: None,
             pid: 9,
             is_stopped: Arc::default(),
             exit_code: 137,
@@ -111,6 +114,9 @@ const FULL: &str = "write /var/lib/docker/tmp/x: no space left on device";
 async fn answer(State(fake): State<Fake>, request: Request) -> Response {
     if fake.hangs.load(Ordering::Relaxed) {
         return std::future::pending().await;
+    }
+    if let Some(delay) = fake.delay {
+        tokio::time::sleep(delay).await;
     }
     let path = request.uri().path().to_owned();
     // Remove the version from the path.

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Time limits for the engine.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EngineTimeouts {
-    /// How long an engine may take to accept a connection and describe itself.
+    /// How long an engine may take for each answer in which it describes itself.
     pub(super) greeting: Duration,
     /// After this time without an event, the engine is pinged.
     pub(super) silence: Duration,

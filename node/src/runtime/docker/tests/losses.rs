@@ -138,3 +138,13 @@ async fn a_new_task_is_given_up_if_its_engine_does_not_return_in_time() {
     };
     assert!(reason.contains("does not answer"), "{reason}");
 }
+
+#[tokio::test]
+async fn an_engine_that_answers_slowly_is_not_lost() {
+    let folder = serve(Fake {
+        delay: Some(Duration::from_millis(1_700)),
+        ..Fake::default()
+    });
+    let engine = Engine::new(folder.path().join("s"));
+    engine.greet(Duration::from_secs(5)).await.unwrap();
+}
