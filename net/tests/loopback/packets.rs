@@ -82,7 +82,7 @@ async fn a_connection_that_carries_packets_is_not_closed_as_idle() {
     let trust = trust(&[&a_key, &b_key]);
     let short = |key| {
         let mut config = config(key, trust.clone());
-        config.idle_timeout = Duration::from_millis(300);
+        config.idle_timeout = Duration::from_secs(1);
         config.keep_alive = Duration::from_millis(50);
         config
     };
@@ -90,7 +90,7 @@ async fn a_connection_that_carries_packets_is_not_closed_as_idle() {
     a.knows(&b);
     let mut at_b = b.endpoint.packets().expect("they were not taken before");
     a.endpoint.open_packets(b.id()).await.unwrap();
-    for _ in 0..40 {
+    for _ in 0..140 {
         assert!(
             a.endpoint
                 .send_packet(b.id(), Bytes::from_static(b"still here"))

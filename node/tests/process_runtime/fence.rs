@@ -34,6 +34,20 @@ fn lease(length: Duration) -> Fence {
     }
 }
 
+/// Waits until a process is dead, and fails if it is seen alive after this uptime. The test itself may be late.
+async fn expect_death_before(pid: Pid, limit: Duration) {
+    until("the task is dead", || {
+        let (now, lives) = (uptime(), is_alive(pid));
+        assert!(
+            !lives || now < limit,
+            "still alive {:?} after its lease",
+            now - limit
+        );
+        !lives
+    })
+    .await;
+}
+
 /// The arguments of a process, with a space after each.
 fn arguments(pid: Pid) -> String {
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -72,9 +86,7 @@ async fn a_task_ends_before_its_lease_although_the_agent_is_dead() {
     let pid = Pid::from_raw(machine.running(task).await.pid as i32);
     machine.stop_agent();
     assert!(is_alive(pid));
-    until("the task is dead", || !is_alive(pid)).await;
-    let now = uptime();
-    assert!(now < fence.until, "{:?} too late", now - fence.until);
+    expect_death_before(pid, fence.until).await;
     until("its parent and its fence have ended", || {
         machine.processes(task).is_empty() && fence_of(task).is_empty()
     })
@@ -162,8 +174,7 @@ async fn a_frozen_process_of_the_fence_does_not_save_the_task() {
         let pid = Pid::from_raw(machine.running(task).await.pid as i32);
         let frozen = fence_with_two_processes(task).await[index];
         kill(frozen, Signal::SIGSTOP).unwrap();
-        until("the task is dead", || !is_alive(pid)).await;
-        assert!(uptime() < fence.until);
+        expect_death_before(pid, fence.until).await;
         kill(frozen, Signal::SIGKILL).unwrap();
         let (_, error, _) = machine.exit(task).await;
         assert!(error.starts_with(NOT_RENEWED), "{error}");
