@@ -17,6 +17,7 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 /// The maximum number of addresses of a node.
 pub const ADDRESSES_MAX: usize = 4;
@@ -25,7 +26,10 @@ pub const ADDRESSES_MAX: usize = 4;
 /// holds a value for each member.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<SocketAddr>", into = "Vec<SocketAddr>")]
-pub struct Addresses(Option<Arc<Vec<SocketAddr>>>);
+pub struct Addresses(Option<Arc<List>>);
+
+/// Each packet is decoded into several lists. A single address needs no second allocation.
+type List = SmallVec<[SocketAddr; 1]>;
 
 /// More addresses than a node may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,10 +65,16 @@ impl Addresses {
         Self::new(&all).unwrap_or_default()
     }
 
+    /// Whether there is no address.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// The addresses, best first.
     #[must_use]
     pub fn as_slice(&self) -> &[SocketAddr] {
-        self.0.as_deref().map_or(&[], Vec::as_slice)
+        self.0.as_deref().map_or(&[], List::as_slice)
     }
 }
 
@@ -78,7 +88,7 @@ fn plain(address: SocketAddr) -> SocketAddr {
 
 impl From<SocketAddr> for Addresses {
     fn from(address: SocketAddr) -> Self {
-        Self(Some(Arc::new(vec![plain(address)])))
+        Self(Some(Arc::new([plain(address)].into())))
     }
 }
 

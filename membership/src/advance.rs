@@ -96,7 +96,19 @@ impl Membership {
         }
     }
 
+    /// Whether foca would only search its whole list for dead members, find none, and set this timer again.
+    fn announces_to_nobody(&self, timer: &foca::Timer<crate::Member>) -> bool {
+        let active = self.foca.num_members();
+        *timer == foca::Timer::PeriodicAnnounceDown(self.timers.announce_token)
+            && active > 0
+            && active == self.foca.iter_membership_state().len()
+    }
+
     fn fire_foca(&mut self, timer: foca::Timer<crate::Member>) {
+        if self.announces_to_nobody(&timer) {
+            let due = self.now.saturating_add(self.config.announce_to_down_every);
+            return self.timers.set(due, Event::Foca(timer));
+        }
         if let foca::Timer::SendIndirectProbe { probed_id, .. } = &timer {
             self.judge_probe(probed_id.id);
         }

@@ -23,6 +23,7 @@ mod indirect_questions;
 mod member;
 mod membership;
 mod no_news;
+mod others;
 mod output;
 mod packet;
 mod receive;
@@ -43,6 +44,7 @@ pub use identity::{
 };
 pub use member::{INCARNATION_MAX, Liveness, Member, MemberRecord, SoughtId};
 pub use membership::{MEMBERS_MAX, Membership};
+pub use others::Others;
 pub use output::Output;
 pub use packet::{MAX_PACKET, PacketError};
 pub use snapshot::Snapshot;

@@ -341,6 +341,7 @@ impl Membership {
                     return self.timers.rest(timer, self.now);
                 }
             }
+            foca::Timer::PeriodicAnnounceDown(token) => self.timers.announce_token = *token,
             foca::Timer::SendIndirectProbe { probed_id, .. } => {
                 self.probe = Some(Probe {
                     target: probed_id.id,

@@ -69,6 +69,8 @@ pub(crate) struct Timers {
     sequence: u64,
     /// While there is no news: foca's timer for the next round of gossip, and the time of the last round.
     resting: Option<(foca::Timer<Member>, Duration)>,
+    /// The token of foca's latest timer for announcements to dead members. foca ignores timers with older tokens.
+    pub(crate) announce_token: foca::TimerToken,
 }
 
 impl Timers {

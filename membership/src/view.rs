@@ -5,9 +5,7 @@
 
 use std::ops::RangeBounds;
 
-use imbl::OrdMap;
-
-use crate::{Liveness, Member, NodeId};
+use crate::{Liveness, Member, NodeId, Others};
 
 /// A change of one member in the view.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +18,7 @@ pub(crate) enum Change {
 /// All members except this node, by id, with their states.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
-    members: OrdMap<NodeId, (Member, Liveness)>,
+    members: Others<(Member, Liveness)>,
     active: usize,
     /// The sum of all members' parts of the digest.
     sum: u64,
@@ -43,7 +41,7 @@ fn part_of(held: &(Member, Liveness)) -> u64 {
 
 impl View {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Member, Liveness)> {
-        self.members.values()
+        self.members.iter().map(|(_, held)| held)
     }
 
     pub(crate) fn range(
@@ -81,7 +79,7 @@ impl View {
             let gone = before.map_or(0, part_of);
             self.sum = self.sum.wrapping_sub(gone).wrapping_add(part_of(&held));
         }
-        self.members.insert(member.id, held);
+        self.members.edit().insert(member.id, held);
         match (was_active, liveness.is_active()) {
             (false, true) => {
                 self.active += 1;

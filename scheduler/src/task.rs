@@ -2,6 +2,11 @@
 //!
 //! The states are Swarm's (`api/types.proto`). A task's state only moves forward.
 
+mod running_slots;
+
+pub(crate) use running_slots::running_slots;
+pub use running_slots::{RunningSlot, RunningSlots};
+
 use std::{fmt, net::Ipv4Addr, time::Duration};
 
 use serde::{Deserialize, Serialize};

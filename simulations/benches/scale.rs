@@ -22,6 +22,10 @@ use shoal_membership::Profile;
 use shoal_scheduler::order::Order;
 use shoal_sim::{Traffic, World};
 
+/// The same allocator as in `shoal-sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The maximum number of replicas that a service may have.
 const SERVICE_REPLICAS: usize = 100_000;
 
@@ -111,13 +115,23 @@ impl Start {
     /// Lets time pass until the condition holds, and prints the costs since this moment. Returns false if the condition
     /// does not hold within two minutes.
     fn wait(&self, what: &str, world: &mut World, holds: impl Fn(&World) -> bool) -> bool {
+        let mut shown_at = cpu_seconds();
         while !holds(world) {
             if world.now() > self.at + Duration::from_secs(120) {
                 println!("  {what}: not within two minutes");
                 return false;
             }
             world.run_for(Duration::from_millis(20));
+            if cpu_seconds() > shown_at + 60.0 {
+                shown_at = cpu_seconds();
+                self.print(&format!("(waiting until {what})"), world);
+            }
         }
+        self.print(what, world);
+        true
+    }
+
+    fn print(&self, what: &str, world: &World) {
         let nodes = world.machines.len() as u64;
         let tasks = world.machines.iter().map(|machine| machine.tasks.len());
         println!(
@@ -130,7 +144,6 @@ impl Start {
             (world.traffic.message_bytes - self.traffic.message_bytes) / nodes / 1024,
             resident_bytes() >> 20,
         );
-        true
     }
 }
 

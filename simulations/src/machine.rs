@@ -103,6 +103,8 @@ pub struct Machine {
     pub(crate) planner: Planner,
     pub(crate) next_wake: Option<Duration>,
     id: NodeId,
+    /// The id with which the machine was a member of a prepared cluster.
+    pub(crate) prepared_id: Option<NodeId>,
 }
 
 /// The data in a volume.
@@ -170,6 +172,7 @@ impl Machine {
             rng: SplitMix64::seed_from_u64(streams::machine(seed, index)),
             planner: Planner::default(),
             next_wake: None,
+            prepared_id: None,
         }
     }
 

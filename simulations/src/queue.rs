@@ -7,7 +7,8 @@ use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
 /// A queue of events.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
-    heap: BinaryHeap<Reverse<(Duration, u64, usize)>>,
+    /// The high half of a key is the time in nanoseconds, the low half the number of the event.
+    heap: BinaryHeap<Reverse<(u128, usize)>>,
     places: Vec<Option<T>>,
     free: Vec<usize>,
     planned: u64,
@@ -33,21 +34,28 @@ impl<T> Queue<T> {
         });
         self.places[place] = Some(event);
         self.planned += 1;
-        self.heap.push(Reverse((at, self.planned, place)));
+        // No run lasts for 584 years.
+        let nanos = u64::try_from(at.as_nanos()).unwrap_or(u64::MAX);
+        let key = u128::from(nanos) << 64 | u128::from(self.planned);
+        self.heap.push(Reverse((key, place)));
     }
 
     /// The time of the next event.
     pub(crate) fn next_at(&self) -> Option<Duration> {
-        self.heap.peek().map(|Reverse((at, ..))| *at)
+        self.heap.peek().map(|Reverse((key, _))| time_of(*key))
     }
 
     /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(Duration, T)> {
-        let Reverse((at, _, place)) = self.heap.pop()?;
+        let Reverse((key, place)) = self.heap.pop()?;
         let event = self.places[place].take()?;
         self.free.push(place);
-        Some((at, event))
+        Some((time_of(key), event))
     }
+}
+
+fn time_of(key: u128) -> Duration {
+    Duration::from_nanos((key >> 64) as u64)
 }
 
 #[cfg(test)]

@@ -3,69 +3,71 @@
 //! The result depends only on key, message and signature. Every report reaches every machine. Without sharing, ten
 //! thousand machines would make the same check ten thousand times, and hold ten thousand copies of each report.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::sync::{Mutex, PoisonError};
 
-use shoal_membership::{PublicKey, Signature};
-use shoal_scheduler::observed::{KeptRecord, PlainVerifier, Record, Verifier};
+use rustc_hash::FxHashMap;
+use shoal_membership::{ClusterId, PublicKey};
+use shoal_scheduler::observed::{KeptRecord, Record, Verifier};
 
-/// The maximum number of results. When it is reached, all are dropped. This repeats few checks, because a report
+/// The maximum number of records. When it is reached, all are dropped. This repeats few checks, because a report
 /// reaches all machines within a short time.
 const KEPT_MAX: usize = 65_536;
 
 /// When the bodies of the shared records have this size, all are dropped.
 const BYTES_MAX: usize = 128 << 20;
 
-/// The results of earlier checks, for all machines of a world.
+/// The records with valid signatures, for all machines of a world.
 #[derive(Debug, Default)]
-pub(crate) struct SharedVerifier {
-    signatures: Mutex<BTreeMap<[u8; 32], bool>>,
-    records: Mutex<Records>,
-}
+pub(crate) struct SharedVerifier(Mutex<Records>);
 
-/// Records by their signatures.
 #[derive(Debug, Default)]
 struct Records {
-    all: BTreeMap<[u8; 64], KeptRecord>,
+    by_signature: FxHashMap<[u8; 64], Verified>,
     bytes: usize,
 }
 
+#[derive(Debug)]
+struct Verified {
+    kept: KeptRecord,
+    signer: (ClusterId, PublicKey),
+}
+
+impl Records {
+    fn get(&self, record: &Record) -> Option<&Verified> {
+        let known = self.by_signature.get(record.signature.as_bytes());
+        known.filter(|known| known.kept.record() == record)
+    }
+}
+
 impl Verifier for SharedVerifier {
-    fn is_signed(&self, key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
-        let mut question = blake3::Hasher::new();
-        // Key and signature have a fixed length, so the three parts can't run into each other.
-        question
-            .update(key.as_bytes())
-            .update(signature.as_bytes())
-            .update(message);
+    fn is_signed(&self, record: &Record, cluster: &ClusterId, key: &PublicKey) -> bool {
         // After a panic under this lock the map is still whole.
-        let mut known = self
-            .signatures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= KEPT_MAX {
-            known.clear();
+        let mut records = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let signer = (*cluster, *key);
+        if records
+            .get(record)
+            .is_some_and(|known| known.signer == signer)
+        {
+            return true;
         }
-        *known
-            .entry(question.finalize().into())
-            .or_insert_with(|| PlainVerifier.is_signed(key, message, signature))
+        if !record.is_signed(cluster, key) {
+            return false;
+        }
+        if records.bytes >= BYTES_MAX || records.by_signature.len() >= KEPT_MAX {
+            *records = Records::default();
+        }
+        records.bytes += record.body.len();
+        let (signature, kept) = (*record.signature.as_bytes(), record.clone().into());
+        records
+            .by_signature
+            .insert(signature, Verified { kept, signer });
+        true
     }
 
     fn keep(&self, record: &Record) -> KeptRecord {
-        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        let signature = record.signature.as_bytes();
-        let known = records.all.get(signature);
-        if let Some(known) = known.filter(|known| known.record() == record) {
-            return known.clone();
-        }
-        if records.bytes >= BYTES_MAX || records.all.len() >= KEPT_MAX {
-            *records = Records::default();
-        }
-        let kept = KeptRecord::of(record);
-        records.bytes += record.body.len();
-        records.all.insert(*signature, kept.clone());
-        kept
+        let records = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        records
+            .get(record)
+            .map_or_else(|| record.clone().into(), |known| known.kept.clone())
     }
 }

@@ -22,7 +22,7 @@ mod volumes;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rustc_hash::FxHashMap;
-use shoal_membership::{ClusterId, NodeId, Profile, SecretKey};
+use shoal_membership::{ClusterId, NodeId, Profile, PublicKey, SecretKey};
 use shoal_scheduler::{
     order::{OrderError, Receipt},
     peer::{JoinDenied, Ticket, Welcome},
@@ -114,6 +114,8 @@ pub struct World {
     /// Whether one planner makes the plans of all machines. This is faster, but can't find bugs that depend on the
     /// history of a machine's own planner.
     shares_plans: bool,
+    /// The keys of a prepared cluster. While a node still shares this map, its packets need no search in it.
+    prepared_keys: imbl::OrdMap<NodeId, PublicKey>,
 }
 
 const NONCE: [u8; 16] = [7; 16];
@@ -164,6 +166,7 @@ impl World {
             plans: plans::Plans::default(),
             verifier: Arc::default(),
             shares_plans: false,
+            prepared_keys: imbl::OrdMap::new(),
         }
     }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::wire::{Answer, BucketLeaves, Differences, Question};
 use crate::{
     observed::{Observed, Record},
-    registry::{BUCKETS, DigestTree, ENDORSED_MAX, Registry, SignedBytes, WriteId},
+    registry::{BUCKETS, DigestTree, ENDORSED_MAX, Leaf, Registry, SignedBytes, WriteId},
 };
 
 /// The maximum number of leaves in one answer, for each of the two states. An answer with only one bucket may have
@@ -48,7 +48,7 @@ pub fn find_differences(
     }
 }
 
-fn differing_buckets(ours: &DigestTree, theirs: &[u64]) -> Vec<BucketLeaves> {
+fn differing_buckets(ours: &DigestTree<impl Leaf>, theirs: &[u64]) -> Vec<BucketLeaves> {
     if theirs.len() != BUCKETS {
         return Vec::new();
     }
@@ -115,7 +115,7 @@ impl Trade {
 
 /// Compares the named buckets. Returns the keys that the other peer lacks or holds in another state,
 /// and those that this node lacks or holds in another state.
-fn sides(ours: &DigestTree, theirs: &[BucketLeaves]) -> (Vec<u64>, Vec<u64>) {
+fn sides(ours: &DigestTree<impl Leaf>, theirs: &[BucketLeaves]) -> (Vec<u64>, Vec<u64>) {
     let (mut push, mut want) = (Vec::new(), Vec::new());
     // A hostile peer may name a bucket several times. Each bucket counts once.
     let theirs: BTreeMap<u8, &Vec<(u64, u64)>> = theirs
@@ -123,22 +123,26 @@ fn sides(ours: &DigestTree, theirs: &[BucketLeaves]) -> (Vec<u64>, Vec<u64>) {
         .map(|(bucket, leaves)| (*bucket, leaves))
         .collect();
     for (bucket, leaves) in &theirs {
-        let theirs: BTreeMap<u64, u64> = leaves.iter().copied().collect();
+        // Only a hostile peer sends leaves out of order, or a key twice.
+        let mut theirs = leaves.to_vec();
+        theirs.sort_unstable();
+        theirs.dedup_by_key(|(key, _)| *key);
         let held = ours.leaves(usize::from(*bucket));
-        push.extend(
-            held.iter()
-                .filter(|(key, leaf)| theirs.get(key) != Some(leaf))
-                .map(|(key, _)| *key),
-        );
-        want.extend(
-            theirs
-                .iter()
-                .filter(|(key, leaf)| ours.leaf(**key) != Some(**leaf))
-                .map(|(key, _)| *key),
-        );
+        push.extend(only_in_first(&held, &theirs));
+        want.extend(only_in_first(&theirs, &held));
     }
     want.truncate(WANTED_MAX);
     (push, want)
+}
+
+/// The keys of the leaves that the second list lacks. Both lists must be sorted.
+fn only_in_first(first: &[(u64, u64)], second: &[(u64, u64)]) -> impl Iterator<Item = u64> {
+    let mut second = second.iter().peekable();
+    let lacking = first.iter().filter(move |leaf| {
+        while second.next_if(|other| other < leaf).is_some() {}
+        second.peek() != Some(leaf)
+    });
+    lacking.map(|(key, _)| *key)
 }
 
 /// Answers `Trade`. The caller must process the asker's writes and records first.
@@ -194,4 +198,17 @@ fn records_of(observed: &Observed, digests: &[u64]) -> Vec<Record> {
         records.push(record.clone());
     }
     records
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn differing_leaves_are_found_although_the_peer_sends_them_out_of_order_and_twice() {
+        let mut ours = DigestTree::default();
+        (1..=3).for_each(|key| ours.set(key, 10));
+        let theirs = vec![(4, 10), (2, 10), (3, 11), (4, 12)];
+        assert_eq!(sides(&ours, &[(0, theirs)]), (vec![1, 3], vec![3, 4]));
+    }
 }

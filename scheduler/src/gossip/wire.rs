@@ -190,9 +190,7 @@ numbered!(enum Answer {
 /// Encodes a message, with its version in front.
 #[must_use]
 pub fn seal_message<T: Encode>(message: &T) -> Vec<u8> {
-    let mut bytes = vec![WIRE_VERSION];
-    bytes.extend(encode(message));
-    bytes
+    encode(&(WIRE_VERSION, message))
 }
 
 /// Decodes a message.

@@ -4,41 +4,88 @@ use std::sync::Arc;
 
 use shoal_membership::codec::{self, DecodeError};
 
-use super::{Record, Topic};
-use crate::task::{ADDRESSES_MAX, REPORTED_MAX, Slot, TaskReport};
+use super::{Confirmation, Record, Topic};
+use crate::{
+    registry::Leaf,
+    task::{ADDRESSES_MAX, REPORTED_MAX, RunningSlots, Slot, TaskReport, running_slots},
+};
 
 /// The maximum number of addresses of all tasks of a node. Each view of the cluster compares the addresses of all
 /// nodes. So a hostile node could otherwise keep all others busy.
 pub(crate) const ADDRESSES_OF_NODE_MAX: usize = REPORTED_MAX;
 
-/// A record, and the tasks that it reports. Copies share their memory.
+/// A record with its digests and its decoded content. Copies share their memory.
 #[derive(Clone, Debug)]
-pub struct KeptRecord {
-    pub(crate) record: Arc<Record>,
-    /// The tasks, or why they can't be read. Records with other topics have none.
-    pub(crate) tasks: Result<Vec<Arc<TaskReport>>, String>,
+pub struct KeptRecord(Arc<Decoded>);
+
+#[derive(Debug)]
+struct Decoded {
+    record: Record,
+    digests: (u64, u64),
+    content: Content,
+}
+
+/// The content of the records that grow with the number of tasks. Other records are decoded at each use.
+#[derive(Debug)]
+pub(crate) enum Content {
+    Tasks(ReportedTasks),
+    /// A report of tasks can't be read, for this reason.
+    UnreadableTasks(DecodeError),
+    /// Sorted, and without duplicates.
+    Confirmations(Vec<Confirmation>),
+    Other,
+}
+
+/// The tasks in a record.
+#[derive(Debug)]
+pub(crate) struct ReportedTasks {
+    pub(crate) tasks: Arc<Vec<Arc<TaskReport>>>,
+    /// The slots of the tasks that have not ended.
+    pub(crate) slots: RunningSlots,
+}
+
+impl From<Record> for KeptRecord {
+    fn from(record: Record) -> Self {
+        let content = match record.topic {
+            Topic::TASKS => {
+                read_tasks(&record).map_or_else(Content::UnreadableTasks, Content::Tasks)
+            }
+            Topic::CONFIRMED => {
+                let mut all = codec::decode_known(&record.body).unwrap_or_default();
+                all.sort_unstable();
+                all.dedup();
+                Content::Confirmations(all)
+            }
+            _ => Content::Other,
+        };
+        let digests = (record.digest(), record.leaf());
+        Self(Arc::new(Decoded {
+            record,
+            digests,
+            content,
+        }))
+    }
 }
 
 impl KeptRecord {
-    /// Copies a record and reads its tasks.
-    #[must_use]
-    pub fn of(record: &Record) -> Self {
-        let tasks = match record.topic {
-            Topic::TASKS => read_tasks(record).map_err(|error| error.to_string()),
-            _ => Ok(Vec::new()),
-        };
-        let record = Arc::new(record.clone());
-        Self { record, tasks }
-    }
-
     /// The record.
     #[must_use]
     pub fn record(&self) -> &Record {
-        &self.record
+        &self.0.record
+    }
+
+    pub(crate) fn content(&self) -> &Content {
+        &self.0.content
     }
 }
 
-fn read_tasks(record: &Record) -> Result<Vec<Arc<TaskReport>>, DecodeError> {
+impl Leaf for KeptRecord {
+    fn digests(&self) -> (u64, u64) {
+        self.0.digests
+    }
+}
+
+fn read_tasks(record: &Record) -> Result<ReportedTasks, DecodeError> {
     let mut tasks: Vec<TaskReport> = codec::decode_known(&record.body)?;
     tasks.truncate(REPORTED_MAX);
     // A node can run only its own slot of a global service.
@@ -49,5 +96,8 @@ fn read_tasks(record: &Record) -> Result<Vec<Arc<TaskReport>>, DecodeError> {
         task.addresses.truncate(left.min(ADDRESSES_MAX));
         left -= task.addresses.len();
     }
-    Ok(tasks.into_iter().map(Arc::new).collect())
+    Ok(ReportedTasks {
+        slots: running_slots(tasks.iter()),
+        tasks: Arc::new(tasks.into_iter().map(Arc::new).collect()),
+    })
 }

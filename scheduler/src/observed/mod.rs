@@ -8,9 +8,8 @@ mod moves;
 mod signed;
 mod status;
 
-use std::sync::Arc;
-
 use imbl::OrdMap;
+use kept::Content;
 pub use kept::KeptRecord;
 pub use moves::{MOVES_MAX, MoveReport, MoveStage};
 use shoal_membership::{NodeId, Signature, codec::Unknown, numbered};
@@ -114,17 +113,17 @@ impl Record {
 /// All records that this node holds. Copies share memory.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    records: OrdMap<(NodeId, Topic), Arc<Record>>,
-    names: OrdMap<u64, (NodeId, Topic)>,
-    digests: DigestTree,
+    records: OrdMap<(NodeId, Topic), KeptRecord>,
+    digests: DigestTree<KeptRecord>,
 }
 
 impl Observed {
     /// Whether [`Self::apply`] would accept the record. If not, its signature need not be checked.
     #[must_use]
     pub fn is_news(&self, record: &Record) -> bool {
-        let is_newer = match self.records.get(&(record.node, record.topic)) {
+        let is_newer = match self.get(&record.node, record.topic) {
             Some(held) => held.rank() < record.rank(),
+            None if usize::from(record.topic.0) < TOPICS_MAX => true,
             None => {
                 let topics = self.topics_of(&record.node);
                 topics
@@ -136,16 +135,14 @@ impl Observed {
     }
 
     /// Accepts a record whose signature was checked. Returns whether it was news.
-    pub fn apply(&mut self, record: impl Into<Arc<Record>>) -> bool {
-        let record = record.into();
-        if !self.is_news(&record) {
+    pub fn apply(&mut self, record: impl Into<KeptRecord>) -> bool {
+        let kept = record.into();
+        if !self.is_news(kept.record()) {
             return false;
         }
-        let name = (record.node, record.topic);
-        let digest = record.digest();
-        self.digests.set(digest, record.leaf());
-        if self.records.insert(name, record).is_none() {
-            self.names.insert(digest, name);
+        let name = (kept.record().node, kept.record().topic);
+        self.digests.insert(kept.clone());
+        if self.records.insert(name, kept).is_none() {
             let surplus: Vec<Topic> = self.topics_of(&name.0).skip(TOPICS_MAX).collect();
             for topic in surplus {
                 self.drop_record((name.0, topic));
@@ -163,7 +160,6 @@ impl Observed {
     fn drop_record(&mut self, name: (NodeId, Topic)) {
         let digest = digest_of(&name.0, name.1);
         self.records.remove(&name);
-        self.names.remove(&digest);
         self.digests.remove(digest);
     }
 
@@ -178,7 +174,16 @@ impl Observed {
     /// The record of a node about a topic.
     #[must_use]
     pub fn get(&self, node: &NodeId, topic: Topic) -> Option<&Record> {
-        self.records.get(&(*node, topic)).map(Arc::as_ref)
+        self.records.get(&(*node, topic)).map(KeptRecord::record)
+    }
+
+    /// The slots that a manager confirms in its last report, sorted.
+    pub(crate) fn confirmations_of(&self, manager: &NodeId) -> &[Confirmation] {
+        let kept = self.records.get(&(*manager, Topic::CONFIRMED));
+        match kept.map(KeptRecord::content) {
+            Some(Content::Confirmations(all)) => all,
+            _ => &[],
+        }
     }
 
     /// The highest sequence among the node's records of an incarnation.
@@ -186,8 +191,9 @@ impl Observed {
     pub fn last_sequence(&self, node: &NodeId, incarnation: u64) -> Option<u64> {
         self.records
             .range((*node, Topic(0))..=(*node, Topic(u8::MAX)))
-            .filter(|(_, record)| record.incarnation == incarnation)
-            .map(|(_, record)| record.sequence)
+            .map(|(_, kept)| kept.record())
+            .filter(|record| record.incarnation == incarnation)
+            .map(|record| record.sequence)
             .max()
     }
 
@@ -201,18 +207,18 @@ impl Observed {
 
     /// All records.
     pub fn records(&self) -> impl Iterator<Item = &Record> {
-        self.records.values().map(Arc::as_ref)
+        self.records.values().map(KeptRecord::record)
     }
 
     /// The record with this digest of its node and topic.
     #[must_use]
     pub fn by_digest(&self, digest: u64) -> Option<&Record> {
-        self.records.get(self.names.get(&digest)?).map(Arc::as_ref)
+        self.digests.get(digest).map(KeptRecord::record)
     }
 
     /// Digests of all records.
     #[must_use]
-    pub fn digests(&self) -> &DigestTree {
+    pub fn digests(&self) -> &DigestTree<KeptRecord> {
         &self.digests
     }
 }

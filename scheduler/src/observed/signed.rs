@@ -20,14 +20,14 @@ const OVERHEAD_BYTES_MAX: usize = 4096;
 /// Checks and reads records. The same arguments always give the same result, so a driver that runs many nodes may share a
 /// cache of results among them.
 pub trait Verifier: Debug + Send + Sync {
-    /// Whether the holder of this key signed these bytes.
-    fn is_signed(&self, key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
-        key.verify(message, signature).is_ok()
+    /// The result of [`Record::is_signed`].
+    fn is_signed(&self, record: &Record, cluster: &ClusterId, key: &PublicKey) -> bool {
+        record.is_signed(cluster, key)
     }
 
     /// The record in the form in which a node keeps it.
     fn keep(&self, record: &Record) -> KeptRecord {
-        KeptRecord::of(record)
+        record.clone().into()
     }
 }
 
@@ -64,16 +64,11 @@ impl Record {
     /// Whether the record was signed with this key in this cluster, and the key belongs to the record's node. False for
     /// a record that is too large.
     #[must_use]
-    pub fn is_signed(
-        &self,
-        cluster: &ClusterId,
-        key: &PublicKey,
-        verifier: &(impl Verifier + ?Sized),
-    ) -> bool {
+    pub fn is_signed(&self, cluster: &ClusterId, key: &PublicKey) -> bool {
         let message = self.signed_message(cluster);
         key.node_id() == self.node
             && message.len() <= RECORD_BYTES_MAX + OVERHEAD_BYTES_MAX
-            && verifier.is_signed(key, &message, &self.signature)
+            && key.verify(&message, &self.signature).is_ok()
     }
 
     /// The signed bytes. They start with a fixed text, so a record's signature can't be used for anything else.
@@ -101,8 +96,7 @@ mod tests {
         let (cluster, other) = ([1; 16], [2; 16]);
         let (cluster, other) = (ClusterId::from_bytes(cluster), ClusterId::from_bytes(other));
         let record = Record::sign(&secret, &cluster, Topic::TASKS, (1, 2), b"tasks".to_vec());
-        let holds =
-            |record: &Record, cluster| record.is_signed(cluster, &secret.public(), &PlainVerifier);
+        let holds = |record: &Record, cluster| record.is_signed(cluster, &secret.public());
         assert!(holds(&record, &cluster));
         assert!(!holds(&record, &other));
         let changes: [fn(&mut Record); 5] = [
@@ -118,6 +112,6 @@ mod tests {
             assert!(!holds(&changed, &cluster), "change {number}");
         }
         let stranger = SecretKey::from_seed(&[2; 32]).public();
-        assert!(!record.is_signed(&cluster, &stranger, &PlainVerifier));
+        assert!(!record.is_signed(&cluster, &stranger));
     }
 }

@@ -34,8 +34,13 @@ impl Peer {
                 Some(Answer::NotUnderstood)
             }
         };
-        if let Some(answer) = answer {
-            self.out.answer(ticket, &answer);
+        match &answer {
+            Some(large @ (Answer::Differences(_) | Answer::Traded { .. })) => {
+                let (clock, out) = (&self.known.clock, &mut self.out);
+                self.sync.answer_if_affordable(clock, out, ticket, large);
+            }
+            Some(small) => self.out.answer(ticket, small),
+            None => {}
         }
     }
 
@@ -61,10 +66,7 @@ impl Peer {
                 if members != self.known.nodes.membership.digest() {
                     found.members = swim::encoded_members(&self.known.nodes);
                 }
-                Some(
-                    self.sync
-                        .if_affordable(&self.known.clock, Answer::Differences(found)),
-                )
+                Some(Answer::Differences(found))
             }
             Question::Trade {
                 writes,
@@ -80,7 +82,7 @@ impl Peer {
                 let (registry, observed) =
                     (&self.known.desired.registry, &self.known.nodes.observed);
                 let answer = answer_trade(registry, observed, &want_writes, &want_records, refused);
-                Some(self.sync.if_affordable(&self.known.clock, answer))
+                Some(answer)
             }
             Question::Hold { writes } => {
                 if self.out.disk.waiting() >= HOLDS_MAX {

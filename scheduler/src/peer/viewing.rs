@@ -90,9 +90,9 @@ pub(super) fn task_views(known: &Knowledge) -> BTreeMap<TaskKey, TaskView> {
             node: *node,
             report: known
                 .clock
-                .shown_task(report, reports.running_since.get(&report.id).copied()),
+                .shown_task(report, reports.running_since(report)),
             node_is_alive,
-            heard_at: reports.heard_at.get(&report.id).copied().unwrap_or(now),
+            heard_at: reports.heard_at.of(report.id),
             clients: Clients::OfService,
         })
     });

@@ -10,6 +10,7 @@ use imbl::OrdMap;
 use shoal_membership::NodeId;
 
 use super::weight::Weight;
+pub use crate::task::{RunningSlot, RunningSlots};
 use crate::{
     spec::{Availability, ServiceSpec},
     task::{ServiceId, Slot},
@@ -85,28 +86,6 @@ pub enum LoadCaps {
     /// No load caps. A slot goes to the node with the best score that has room and less than its share of the service.
     Off,
 }
-
-/// A slot that a node runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RunningSlot {
-    /// The service.
-    pub service: ServiceId,
-    /// The slot.
-    pub slot: Slot,
-    /// How many times the slot had moved to another node when the node started it.
-    pub moves: u64,
-}
-
-impl RunningSlot {
-    /// The service and the slot.
-    #[must_use]
-    pub fn key(&self) -> (ServiceId, Slot) {
-        (self.service, self.slot)
-    }
-}
-
-/// The slots that a node runs, in order, each only once. Copies share memory.
-pub type RunningSlots = Arc<Vec<RunningSlot>>;
 
 /// The input of placement. It is cheap to clone. Equal inputs give equal plans on every machine.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -47,10 +47,15 @@ impl Planner {
     }
 
     pub(super) fn plan_of(&mut self, input: &Input) -> Plan {
+        self.plan_and_uniformity(input).0
+    }
+
+    /// The plan, and `Outcome::is_uniform`.
+    pub(super) fn plan_and_uniformity(&mut self, input: &Input) -> (Plan, bool) {
         self.refresh(input);
         let outcome = self.walk(input);
         let pending = reason::pending(input, &self.table, &outcome);
-        self.assemble(&outcome, pending)
+        (self.assemble(&outcome, pending), outcome.is_uniform)
     }
 
     /// Places all slots. [`Self::refresh`] must have been called with the same input.

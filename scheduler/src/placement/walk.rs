@@ -39,6 +39,8 @@ pub(super) struct Outcome<'a> {
     pub(super) allocations: Allocations<'a>,
     pub(super) globals: global::Globals,
     pub(super) bindings: BTreeMap<u32, Binding>,
+    /// Whether the first pass has placed all slots, and those of each service in a single round. Kept slots don't count.
+    pub(super) is_uniform: bool,
 }
 
 /// Places all slots of these services.
@@ -64,6 +66,7 @@ pub(super) fn walk<'a>(input: &Input, table: &NodeTable, services: &'a [Prepared
     Outcome {
         allocations: walk.allocations,
         globals,
+        is_uniform: walk.is_uniform,
         bindings,
     }
 }
@@ -82,6 +85,9 @@ struct Walk<'a, 'b> {
     share: Vec<Share>,
     /// For each service: the rounding with which no node can take another replica in this pass. `None`: not known.
     exhausted: Vec<Option<Share>>,
+    /// For each service: the rounding with which a node last took one of its slots.
+    taken_with: Vec<Option<Share>>,
+    is_uniform: bool,
 }
 
 impl<'a, 'b> Walk<'a, 'b> {
@@ -103,6 +109,8 @@ impl<'a, 'b> Walk<'a, 'b> {
             offer: vec![NO_NODE; slots],
             share: vec![Share::Down; slots],
             exhausted: vec![None; allocations.services.len()],
+            taken_with: vec![None; allocations.services.len()],
+            is_uniform: true,
             allocations,
         }
     }
@@ -114,6 +122,7 @@ impl<'a, 'b> Walk<'a, 'b> {
         let open = (0..self.allocations.owners().len() as u32)
             .filter(|slot| self.allocations.owners()[*slot as usize] == NO_NODE)
             .collect::<Vec<_>>();
+        self.is_uniform &= pass == Pass::AllCaps || open.is_empty();
         let mut first: Vec<u128> = open
             .into_iter()
             .filter_map(|slot| self.first_offer(pass, slot))
@@ -159,6 +168,8 @@ impl<'a, 'b> Walk<'a, 'b> {
         }
         let share = self.share[slot as usize];
         if self.allocations.accepts(pass, share, service, slot, node) {
+            let before = self.taken_with[service].replace(share);
+            self.is_uniform &= before.is_none_or(|before| before == share);
             self.allocations.give(service, slot, node);
             return None;
         }

@@ -164,7 +164,7 @@ pub struct Situation<'a> {
     /// Slots whose last node looks dead but may return. Each has the time until which the other nodes wait (monotonic),
     /// and its last node.
     pub awaited: &'a BTreeMap<SlotKey, (Duration, NodeId)>,
-    /// All slots that should exist, with their owners. `None`: no node can run the slot.
+    /// The slots that should exist and that this node owns or runs, with their owners. `None`: no node can run the slot.
     pub slots: &'a BTreeMap<SlotKey, Option<NodeId>>,
     /// All services.
     pub services: &'a BTreeMap<ServiceId, Wanted>,

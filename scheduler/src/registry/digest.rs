@@ -4,25 +4,37 @@
 //! the leaves of the buckets that differ, to find the keys that differ. This is a Merkle tree of depth two,
 //! as in Dynamo's anti-entropy.
 
-use imbl::OrdMap;
+use std::sync::Arc;
 
 /// Number of buckets.
 pub const BUCKETS: usize = 256;
 
+/// What a [`DigestTree`] holds for each key.
+pub trait Leaf: Clone {
+    /// The digest of the key, and the digest of its state.
+    fn digests(&self) -> (u64, u64);
+}
+
+impl Leaf for (u64, u64) {
+    fn digests(&self) -> (u64, u64) {
+        *self
+    }
+}
+
 /// The digests of a map. Changing one key updates only its leaf, its bucket and the root. Copies share the leaves.
 #[derive(Clone, Debug)]
-pub struct DigestTree {
+pub struct DigestTree<L = (u64, u64)> {
     buckets: Vec<u64>,
-    /// The leaves in the order of their buckets, since the first byte of a key is its bucket.
-    leaves: OrdMap<u64, u64>,
+    /// The leaves of each bucket, in the order of their keys.
+    leaves: Vec<Arc<Vec<L>>>,
     root: u64,
 }
 
-impl Default for DigestTree {
+impl<L> Default for DigestTree<L> {
     fn default() -> Self {
         Self {
             buckets: vec![0; BUCKETS],
-            leaves: OrdMap::new(),
+            leaves: std::iter::repeat_n(Arc::default(), BUCKETS).collect(),
             root: 0,
         }
     }
@@ -37,14 +49,38 @@ impl DigestTree {
 
     /// Sets the leaf of a key. It replaces the old one.
     pub fn set(&mut self, key: u64, leaf: u64) {
-        let before = self.leaves.insert(key, leaf).unwrap_or(0);
-        self.change_bucket(Self::bucket_of(key), before ^ leaf);
+        self.insert((key, leaf));
+    }
+}
+
+impl<L: Leaf> DigestTree<L> {
+    /// The bucket of a key, and the result of a binary search for the key in this bucket.
+    fn search(&self, key: u64) -> (usize, Result<usize, usize>) {
+        let bucket = DigestTree::bucket_of(key);
+        let place = self.leaves[bucket].binary_search_by_key(&key, |leaf| leaf.digests().0);
+        (bucket, place)
+    }
+
+    /// Adds a leaf. It replaces a leaf with the same key.
+    pub(crate) fn insert(&mut self, leaf: L) {
+        let (key, state) = leaf.digests();
+        let (bucket, place) = self.search(key);
+        let leaves = Arc::make_mut(&mut self.leaves[bucket]);
+        let before = match place {
+            Ok(place) => std::mem::replace(&mut leaves[place], leaf).digests().1,
+            Err(place) => {
+                leaves.insert(place, leaf);
+                0
+            }
+        };
+        self.change_bucket(bucket, before ^ state);
     }
 
     /// Removes a key.
     pub fn remove(&mut self, key: u64) {
-        if let Some(leaf) = self.leaves.remove(&key) {
-            self.change_bucket(Self::bucket_of(key), leaf);
+        if let (bucket, Ok(place)) = self.search(key) {
+            let leaf = Arc::make_mut(&mut self.leaves[bucket]).remove(place);
+            self.change_bucket(bucket, leaf.digests().1);
         }
     }
 
@@ -67,21 +103,23 @@ impl DigestTree {
         &self.buckets
     }
 
-    /// The keys and leaves of a bucket.
+    /// The digests of the leaves of a bucket, in the order of their keys.
     #[must_use]
     pub fn leaves(&self, bucket: usize) -> Vec<(u64, u64)> {
-        if bucket >= BUCKETS {
-            return Vec::new();
-        }
-        let first = (bucket as u64) << 56;
-        let leaves = self.leaves.range(first..=first | u64::MAX >> 8);
-        leaves.map(|(key, leaf)| (*key, *leaf)).collect()
+        let leaves = self.leaves.get(bucket).map_or(&[][..], |leaves| leaves);
+        leaves.iter().map(Leaf::digests).collect()
+    }
+
+    /// The digest of a key's state.
+    #[must_use]
+    pub fn leaf(&self, key: u64) -> Option<u64> {
+        self.get(key).map(|leaf| leaf.digests().1)
     }
 
     /// The leaf of a key.
-    #[must_use]
-    pub fn leaf(&self, key: u64) -> Option<u64> {
-        self.leaves.get(&key).copied()
+    pub(crate) fn get(&self, key: u64) -> Option<&L> {
+        let (bucket, place) = self.search(key);
+        self.leaves[bucket].get(place.ok()?)
     }
 }
 

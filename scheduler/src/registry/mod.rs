@@ -37,7 +37,7 @@ use std::{
 pub use act::{Act, ActRecord, Ids, witness_entry};
 pub use admission::{Admission, Revocation};
 pub use authority::{Subject, subject};
-pub use digest::{BUCKETS, DigestTree};
+pub use digest::{BUCKETS, DigestTree, Leaf};
 use digest::{first_u64, first_u128};
 pub use endorsement::{ENDORSED_MAX, endorse};
 pub use entry::Entry;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_membership::{NodeId, codec};
-use shoal_scheduler::observed::{PlainVerifier, Record, Topic};
+use shoal_scheduler::observed::{Record, Topic};
 
 use super::Checker;
 use crate::World;
@@ -58,7 +58,7 @@ impl Checker for SignedReports {
                 true => Some(&own_key),
                 false => trust.key_of(&record.node),
             };
-            if !key.is_some_and(|key| record.is_signed(&cluster, key, &PlainVerifier)) {
+            if !key.is_some_and(|key| record.is_signed(&cluster, key)) {
                 return Err(format!(
                     "n{} holds a report (topic {}, {:?}) about {node}, which {node} never signed",
                     machine + 1,

@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use shoal_scheduler::placement::{Input, Plan, Planner};
+use shoal_scheduler::placement::{Input, Plan, Planner, ReusablePlan};
 
 /// The maximum number of kept plans. While news spreads, machines ask for a few different plans.
 const KEPT: usize = 16;
@@ -23,30 +23,18 @@ pub(crate) struct Plans {
     /// If there is a rule, it makes all plans.
     pub(crate) rule: Option<Box<dyn Rule>>,
     planner: Planner,
-    made: VecDeque<(Input, Arc<Plan>)>,
+    made: VecDeque<ReusablePlan>,
 }
 
 impl Plans {
     /// Returns the plan for this input.
     pub(super) fn plan(&mut self, input: Input) -> Arc<Plan> {
-        if let Some((_, plan)) = self.made.iter().find(|(known, _)| is_same(known, &input)) {
-            return plan.clone();
-        }
-        let plan = Arc::new(self.planner.plan(input.clone()));
+        let place = self.made.iter_mut().position(|made| made.holds_for(&input));
+        let made = place.and_then(|place| self.made.remove(place));
+        let made = made.unwrap_or_else(|| ReusablePlan::new(&mut self.planner, input));
+        let plan = made.plan();
         self.made.truncate(KEPT - 1);
-        self.made.push_front((input, plan.clone()));
+        self.made.push_front(made);
         plan
     }
-}
-
-/// Whether two inputs are equal. The check is quick if they share their nodes.
-fn is_same(one: &Input, other: &Input) -> bool {
-    one.version == other.version
-        && one.load_caps == other.load_caps
-        && one.services == other.services
-        && one.refusals == other.refusals
-        && one.homes == other.homes
-        && one.newcomers == other.newcomers
-        && (one.running.ptr_eq(&other.running) || one.running == other.running)
-        && (one.nodes.ptr_eq(&other.nodes) || one.nodes == other.nodes)
 }

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use shoal_membership::NodeId;
 use shoal_scheduler::{peer::Input, registry::Signed};
 
 use super::{NONCE, World};
@@ -165,13 +164,15 @@ impl World {
         let (Some(sending), Some(receiving)) = (&sender.peer, &receiver.peer) else {
             return true;
         };
-        let trusts = |trust: &shoal_scheduler::registry::Trust, other: &NodeId| {
-            trust.key_of(other).is_some() && !trust.is_revoked(other)
+        let trusts = |trust: &shoal_scheduler::registry::Trust, other: &crate::Machine| {
+            let is_prepared = other.prepared_id == Some(other.id())
+                && trust.ever_admitted().ptr_eq(&self.prepared_keys);
+            (is_prepared || trust.key_of(&other.id()).is_some()) && !trust.is_revoked(&other.id())
         };
-        if !trusts(sending.registry().trust(), &receiver.id()) {
+        if !trusts(sending.registry().trust(), receiver) {
             return false;
         }
-        if !trusts(receiving.registry().trust(), &sender.id()) {
+        if !trusts(receiving.registry().trust(), sender) {
             if !self.links.is_cut(to, from) && !self.links.is_cut(from, to) {
                 self.turn_away(from, to);
             }

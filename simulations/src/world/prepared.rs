@@ -62,6 +62,7 @@ impl World {
             let machine = &mut world.machines[index];
             machine.life += 1;
             machine.is_member = true;
+            machine.prepared_id = Some(machine.id());
             machine
                 .disk
                 .prepare(memory.author, entries.clone(), members.clone());
@@ -173,6 +174,7 @@ impl World {
                 peer.handle(Input::Planned { ticket, plan }, now);
             }
         }
+        self.prepared_keys = peer.registry().trust().ever_admitted().clone();
         peer.snapshot()
     }
 

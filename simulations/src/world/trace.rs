@@ -5,12 +5,12 @@
 use std::fmt::{self, Write};
 
 use shoal_scheduler::peer::Effect;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use super::World;
 
 /// Text that is hashed instead of kept.
-struct Hashed(Xxh3);
+struct Hashed(Xxh3Default);
 
 impl Write for Hashed {
     fn write_str(&mut self, text: &str) -> fmt::Result {
@@ -21,7 +21,7 @@ impl Write for Hashed {
 
 /// A hash of an effect.
 fn hash_of(effect: &Effect) -> u64 {
-    let mut hashed = Hashed(Xxh3::new());
+    let mut hashed = Hashed(Xxh3Default::new());
     let written = match effect {
         // The whole input is large. It need not be hashed: if it makes the plan different, later effects differ, too.
         Effect::Plan { ticket, input } => {

@@ -40,7 +40,7 @@ impl Knowledge {
                 .down_since(node)
                 .unwrap_or(self.clock.started_at_monotonic);
             let may_return = up_since.is_none() && self.may_return(node);
-            for task in &reports.tasks {
+            for task in reports.tasks.iter() {
                 let Some(wait) = waits.get(&task.service) else {
                     continue;
                 };
@@ -201,10 +201,10 @@ mod tests {
             };
             let reports = Reports {
                 incarnation: 1,
-                tasks: vec![Arc::new(task)],
+                tasks: vec![Arc::new(task)].into(),
                 ..Reports::default()
             };
-            known.tasks.reports.insert(other, reports);
+            known.tasks.set_reports(other, reports);
             !known.awaited().is_empty()
         };
         assert!(is_awaited(TaskState::Running));

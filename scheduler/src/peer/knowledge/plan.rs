@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use imbl::OrdMap;
 use shoal_membership::NodeId;
 
 use super::Clock;
@@ -25,6 +26,7 @@ pub(crate) struct Placing {
     pub(crate) input: placement::Input,
     /// The revision of the knowledge from which the input was put together. `None`: it is outdated.
     pub(crate) based_on: Option<u64>,
+    pub(crate) eligible: EligibleNodes,
     pub(crate) plan: Arc<Plan>,
     /// All slots of the plan, each with its owner. `None`: the slot is pending.
     pub(crate) slots: placement::AllSlots,
@@ -76,6 +78,18 @@ impl Placing {
             ..Self::default()
         }
     }
+}
+
+/// A cache of the nodes that may own slots. Most plans are made for the same nodes as the plan before.
+#[derive(Debug, Default)]
+pub(crate) struct EligibleNodes {
+    /// The revision of the knowledge from which they were collected.
+    pub(crate) based_on: Option<u64>,
+    pub(crate) nodes: OrdMap<NodeId, Arc<placement::Node>>,
+    /// This node, and the others that refuse slots.
+    pub(crate) refusing: BTreeSet<NodeId>,
+    /// The nodes that draw their share of the running slots.
+    pub(crate) drawing: BTreeSet<NodeId>,
 }
 
 /// A slot on a certain node.

@@ -121,10 +121,10 @@ mod tests {
         };
         let reports = Reports {
             incarnation: 1,
-            tasks: vec![Arc::new(task)],
+            tasks: vec![Arc::new(task)].into(),
             ..Reports::default()
         };
-        known.tasks.reports.insert(other, reports);
+        known.tasks.set_reports(other, reports);
         (known, other)
     }
 

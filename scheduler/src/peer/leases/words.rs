@@ -140,7 +140,7 @@ impl Leases {
 /// Whether another node reports a task of this service that it started with a lease.
 fn has_leased_task(tasks: &Tasks, node: &NodeId, service: ServiceId) -> bool {
     let reports = tasks.reports.get(node).filter(|_| *node != tasks.me());
-    let mut tasks = reports.into_iter().flat_map(|reports| &reports.tasks);
+    let mut tasks = reports.into_iter().flat_map(|reports| reports.tasks.iter());
     tasks.any(|task| task.service == service && task.lease > 0 && !task.state.is_terminal())
 }
 

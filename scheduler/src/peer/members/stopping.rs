@@ -97,8 +97,8 @@ pub(crate) fn poll_stopping(known: &mut Knowledge, out: &mut Outbox) {
 /// Stops the tasks at once if all other nodes are dead or stop too, so that none can take the tasks over.
 fn leave_at_once_if_nobody_stays(known: &mut Knowledge) {
     let now = known.clock.now.monotonic;
-    let mut others = known.nodes.living_members();
-    if !known.life.is_leaving() || others.any(|node| known.is_eligible(&node)) {
+    let others = || known.nodes.living_members();
+    if !known.life.is_leaving() || others().any(|node| known.is_eligible(&node)) {
         return;
     }
     let stopping = known.life.stopping.as_mut();

@@ -65,7 +65,7 @@ pub(crate) fn poll_membership(
                 packet,
                 addresses,
             } => {
-                if known.nodes.presence.addresses(&to).as_slice().is_empty() {
+                if !known.nodes.presence.has_addresses(&to) {
                     keep_addresses(&mut known.nodes, out, to, addresses);
                 }
                 let bytes = seal_datagram(heartbeat, &packet);

@@ -7,7 +7,11 @@
 use std::time::Duration;
 
 use super::{Outbox, rumours::fanout};
-use crate::{observed::Record, peer::Knowledge};
+use crate::{
+    gossip::{Rumour, seal_message},
+    observed::Record,
+    peer::{Effect, Knowledge, knowledge::tasks::running::managers_for},
+};
 
 /// All nodes together may forward this many bytes at once, and as many in each second.
 const CLUSTER_BYTES: usize = 1 << 30;
@@ -33,17 +37,44 @@ impl Outbox {
             self.rumours.tell_record(record);
         }
     }
+
+    /// During a flood, sends this node's report of its tasks straight to the managers that confirm its slots. Otherwise
+    /// a manager would get the reports of its nodes seconds apart, and would add a new record to the flood for each.
+    pub(super) fn tell_managers_in_flood(&mut self, known: &Knowledge, record: &Record) {
+        let share = share(known.nodes.living.len());
+        if self.forwarding.level(share, known.clock.now.monotonic) < share {
+            return;
+        }
+        let bytes = seal_message(&Rumour {
+            writes: Vec::new(),
+            records: vec![record.clone()],
+        });
+        let managers = managers_for(&known.desired, known.me());
+        for to in managers.filter(|manager| known.nodes.presence.is_alive(manager)) {
+            let bytes = bytes.clone();
+            self.effects.push_back(Effect::Rumour { to, bytes });
+        }
+    }
+}
+
+/// How many bytes a node with this many peers may forward at once, and in each second.
+fn share(peers: usize) -> usize {
+    (CLUSTER_BYTES / (peers + 1)).max(NODE_BYTES_MIN)
 }
 
 impl Forwarding {
-    /// Counts a new record with a body of this size. Returns whether to forward it.
-    fn allows(&mut self, body: usize, peers: usize, now: Duration) -> bool {
-        let share = (CLUSTER_BYTES / (peers + 1)).max(NODE_BYTES_MIN);
+    /// The bytes that are still in the bucket.
+    fn level(&self, share: usize, now: Duration) -> usize {
         let passed = now.saturating_sub(self.at).as_micros();
         let leaked = passed.saturating_mul(share as u128) / 1_000_000;
-        let left = self
-            .bytes
-            .saturating_sub(usize::try_from(leaked).unwrap_or(usize::MAX));
+        self.bytes
+            .saturating_sub(usize::try_from(leaked).unwrap_or(usize::MAX))
+    }
+
+    /// Counts a new record with a body of this size. Returns whether to forward it.
+    fn allows(&mut self, body: usize, peers: usize, now: Duration) -> bool {
+        let share = share(peers);
+        let left = self.level(share, now);
         let cost = (body + RECORD_BYTES).saturating_mul(fanout(peers));
         let most = share * (1 + PAUSE_SECONDS_MAX);
         (self.bytes, self.at) = (left.saturating_add(cost).min(most), now);
@@ -54,6 +85,10 @@ impl Forwarding {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        observed::Topic,
+        peer::samples::{at, knowledge, meet},
+    };
 
     /// How many of these records are forwarded. They have 4 kB each, and arrive at these milliseconds.
     fn forwarded(
@@ -76,5 +111,21 @@ mod tests {
     #[test]
     fn a_small_cluster_forwards_the_same_flood() {
         assert_eq!(forwarded(&mut Forwarding::default(), 9, 0..60_000), 60_000);
+    }
+
+    #[test]
+    fn during_a_flood_the_confirming_managers_get_the_report_of_tasks_directly() {
+        let (mut known, mut out) = knowledge(1, &[1, 2, 3], at(0, 0));
+        let manager = meet(&mut known, 2);
+        out.publish(&mut known, Topic::TASKS, Vec::new());
+        assert!(
+            out.effects.is_empty(),
+            "without a flood, the rumour is enough"
+        );
+        out.forwarding.allows(CLUSTER_BYTES, 1, Duration::ZERO);
+        out.publish(&mut known, Topic::TASKS, Vec::new());
+        assert!(
+            matches!(out.effects.make_contiguous(), [Effect::Rumour { to, .. }] if *to == manager)
+        );
     }
 }

@@ -202,6 +202,9 @@ impl Outbox {
         let cluster = known.desired.registry.cluster();
         let record = Record::sign(&known.config.secret, &cluster, topic, version, body);
         if known.nodes.observed.apply(record.clone()) {
+            if topic == Topic::TASKS {
+                self.tell_managers_in_flood(known, &record);
+            }
             self.rumours.tell_record(record);
         }
     }

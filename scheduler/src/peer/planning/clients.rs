@@ -62,6 +62,10 @@ pub(super) fn remember_plan(
 ) {
     forget_empty_places(tasks, placing);
     let kept = kept_by_report(&placing.input);
+    if std::ptr::eq(slots, &*placing.slots) && kept.is_empty() {
+        // The driver has returned the same plan again.
+        return placing.earlier.kept.clear();
+    }
     let mut next = slots.iter().peekable();
     let mut left = Vec::new();
     for (slot, owner) in placing.slots.iter() {

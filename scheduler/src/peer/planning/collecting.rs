@@ -17,7 +17,7 @@ use crate::{
     observed::{REFUSALS_MAX, Refusal, Topic},
     peer::{
         Knowledge,
-        knowledge::{Clock, Desired, Nodes},
+        knowledge::{Clock, Desired, Nodes, plan::EligibleNodes},
         orders::volume::copies,
     },
     placement::{self, RunningSlot, RunningSlots},
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The input for the next plan. `None`: this version can't compute plans for the cluster.
-pub(super) fn placement_input(known: &Knowledge) -> Option<placement::Input> {
+pub(super) fn placement_input(known: &mut Knowledge) -> Option<placement::Input> {
     let roster = known.desired.catalog.roster();
     let versions = roster.values().map(|node| node.facts.placement_version);
     let version = match placement::Version::lowest(versions) {
@@ -36,11 +36,10 @@ pub(super) fn placement_input(known: &Knowledge) -> Option<placement::Input> {
             return None;
         }
     };
-    let eligible: BTreeSet<NodeId> = roster
-        .keys()
-        .filter(|node| known.is_eligible(node))
-        .copied()
-        .collect();
+    if !is_current(known, &known.placing.eligible) {
+        known.placing.eligible = eligible_nodes(known);
+    }
+    let eligible = &known.placing.eligible;
     let (services, quotas) = (known.desired.catalog.services(), known.desired.quotas());
     Some(placement::Input {
         version,
@@ -49,22 +48,56 @@ pub(super) fn placement_input(known: &Knowledge) -> Option<placement::Input> {
             .iter()
             .map(|(id, service)| (*id, quotas.placed_spec(service)))
             .collect(),
-        nodes: eligible
-            .iter()
-            .map(|node| (*node, placement_node(known, node)))
-            .collect(),
-        refusals: all_refusals(known, &eligible),
+        nodes: eligible.nodes.clone(),
+        refusals: all_refusals(known, &eligible.refusing),
         homes: placement_homes(&known.desired),
         running: match version.keeps_running_slots() {
             true => known.tasks.running_now.counted().clone(),
-            false => run_by_paused(known, &eligible),
+            false => run_by_paused(known, eligible),
         },
-        newcomers: eligible
-            .iter()
-            .filter(|node| version.keeps_running_slots() && known.draws(node))
-            .copied()
-            .collect(),
+        newcomers: match version.keeps_running_slots() {
+            true => eligible.drawing.clone(),
+            false => BTreeSet::new(),
+        },
     })
+}
+
+fn revision_for_nodes(known: &Knowledge) -> u64 {
+    known.revision_for_plan() + known.nodes.presence.addresses_revision
+}
+
+/// Whether [`eligible_nodes`] would return the same again. No revision counts this node's own addresses and phase.
+fn is_current(known: &Knowledge, eligible: &EligibleNodes) -> bool {
+    let me = known.me();
+    let own = known.is_eligible(&me).then(|| placement_node(known, &me));
+    eligible.based_on == Some(revision_for_nodes(known))
+        && eligible.nodes.get(&me) == own.as_ref()
+        && !bugs::is(Bug::CapFromLiveAverage)
+}
+
+/// Collects the nodes that may own slots. Unchanged nodes share their memory with the last input.
+fn eligible_nodes(known: &Knowledge) -> EligibleNodes {
+    let roster = known.desired.catalog.roster().keys().copied();
+    let ids = Vec::from_iter(roster.filter(|id| known.is_eligible(id)));
+    let before = &known.placing.input.nodes;
+    let mut nodes = before.clone();
+    for gone in before.keys().filter(|id| ids.binary_search(id).is_err()) {
+        nodes.remove(gone);
+    }
+    for id in &ids {
+        let node = placement_node(known, id);
+        if before.get(id) != Some(&node) {
+            nodes.insert(*id, node);
+        }
+    }
+    let may_refuse =
+        |id: &NodeId| *id == known.me() || !refusals_of(&known.nodes, &known.clock, id).is_empty();
+    EligibleNodes {
+        based_on: Some(revision_for_nodes(known)),
+        nodes,
+        refusing: ids.iter().copied().filter(may_refuse).collect(),
+        drawing: ids.iter().copied().filter(|id| known.draws(id)).collect(),
+    }
 }
 
 pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::Node> {
@@ -100,10 +133,10 @@ pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::N
 
 fn all_refusals(
     known: &Knowledge,
-    eligible: &BTreeSet<NodeId>,
+    refusing: &BTreeSet<NodeId>,
 ) -> BTreeMap<(ServiceId, Slot, NodeId), String> {
     let mut all = BTreeMap::new();
-    for node in eligible {
+    for node in refusing {
         let refusals = if *node == known.me() {
             known.tasks.own_refusals()
         } else {
@@ -130,8 +163,11 @@ fn all_refusals(
 }
 
 /// The slots that paused nodes report. With version 1 of the function, only these are kept.
-fn run_by_paused(known: &Knowledge, eligible: &BTreeSet<NodeId>) -> OrdMap<NodeId, RunningSlots> {
-    let paused = eligible.iter().filter(|node| known.desired.is_paused(node));
+fn run_by_paused(known: &Knowledge, eligible: &EligibleNodes) -> OrdMap<NodeId, RunningSlots> {
+    let paused = eligible
+        .nodes
+        .keys()
+        .filter(|node| known.desired.is_paused(node));
     let slots = |node: &NodeId| {
         let slots: BTreeSet<SlotKey> = known.live_slots_of(node).into_iter().collect();
         let slots = slots.into_iter().map(|(service, slot)| RunningSlot {
@@ -187,7 +223,7 @@ mod tests {
     use super::*;
     use crate::{
         payload::json,
-        peer::samples::{at, knowledge, put},
+        peer::samples::{at, knowledge, meet, put},
         placement::PLACEMENT_VERSION,
         registry::{Key, kind},
         view::NodeFacts,
@@ -214,7 +250,7 @@ mod tests {
         let desired = &mut first.desired;
         desired.registry.receive(vec![written.to_bytes()]);
         desired.catalog.refresh(&desired.registry, &[key].into());
-        placement_input(&first).map(|input| input.version.number())
+        placement_input(&mut first).map(|input| input.version.number())
     }
 
     #[test]
@@ -225,5 +261,26 @@ mod tests {
         assert_eq!(version_used_by_first([1, newest]), Some(1));
         let unknown = newest + 1;
         assert_eq!(version_used_by_first([unknown, unknown]), None);
+    }
+
+    #[test]
+    fn the_next_input_has_the_new_address_of_any_node() {
+        let (mut known, _) = knowledge(1, &[1, 2], at(0, 0));
+        let (me, other) = (known.me(), meet(&mut known, 2));
+        let address = std::net::SocketAddr::from(([192, 0, 2, 99], 7_900));
+        let addresses = |known: &mut Knowledge, node| {
+            placement_input(known).unwrap().nodes[&node]
+                .addresses
+                .clone()
+        };
+        assert_ne!(addresses(&mut known, other), [address.ip()]);
+        known.nodes.presence.keep_addresses(other, address.into());
+        assert_eq!(addresses(&mut known, other), [address.ip()]);
+        known
+            .nodes
+            .membership
+            .change_addresses(vec![address], at(0, 0))
+            .unwrap();
+        assert_eq!(addresses(&mut known, me), [address.ip()]);
     }
 }

@@ -150,7 +150,7 @@ mod tests {
             slots: slots(),
             ..Reports::default()
         };
-        known.tasks.reports.insert(other, reports);
+        known.tasks.set_reports(other, reports);
         known.life.is_settled = true;
         (known, out)
     }
@@ -178,7 +178,7 @@ mod tests {
                 slots: runs.then(slots).unwrap_or_default(),
                 ..Reports::default()
             };
-            known.tasks.reports.insert(other, reports);
+            known.tasks.set_reports(other, reports);
             let input = Input {
                 nodes: [me, other]
                     .map(|node| (node, Arc::default()))

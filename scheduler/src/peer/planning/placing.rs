@@ -13,7 +13,7 @@ use super::{
     sealing::Sealing,
 };
 use crate::{
-    observed::{Confirmation, Topic},
+    observed::Topic,
     peer::{Effect, Knowledge, Outbox, Ticket},
     placement::Plan,
 };
@@ -62,13 +62,9 @@ pub(crate) fn poll_placing(known: &mut Knowledge, out: &mut Outbox) {
         return;
     }
     known.placing.based_on = revision;
-    let Some(mut input) = collecting::placement_input(known) else {
+    let Some(input) = collecting::placement_input(known) else {
         return;
     };
-    if input.nodes == known.placing.input.nodes {
-        // Reuse the last input's nodes, since they share memory with other copies.
-        input.nodes = known.placing.input.nodes.clone();
-    }
     if known.placing.has_plan && input == known.placing.input {
         return;
     }
@@ -88,9 +84,8 @@ fn publish_confirmations(known: &mut Knowledge, out: &mut Outbox) {
     if !known.placing.has_plan || !known.life.is_settled || known.desired.is_returning() {
         return;
     }
-    let confirmations = known.confirmations();
-    if confirmations != known.nodes.confirmations_of(&me) {
-        let all: Vec<Confirmation> = confirmations.into_iter().collect();
+    let all = Vec::from_iter(known.confirmations());
+    if all != known.nodes.observed.confirmations_of(&me) {
         out.publish(known, Topic::CONFIRMED, codec::encode(&all));
         known.confirmations_changed(me);
     }

@@ -158,8 +158,8 @@ impl Sync {
         theirs: Heartbeat,
     ) {
         let ours = known.nodes.heartbeat(&known.desired);
-        known.desired.heard.insert(from, theirs);
-        self.may_hold_absent |= !known.nodes.presence.is_alive(&from);
+        let is_new = known.desired.heard.insert(from, theirs).is_none();
+        self.may_hold_absent |= is_new && !known.nodes.presence.is_alive(&from);
         let is_equal = theirs == ours && !bugs::is(Bug::EqualComparedForEver);
         if is_equal || bugs::is(Bug::RumourWithoutAntiEntropy) {
             self.unequal.remove(&from);

@@ -42,6 +42,7 @@ use crate::{
         Effect, Knowledge, Outbox,
         knowledge::{Clock, Desired},
     },
+    placement::AllSlots,
     reconcile::{
         Action, Held, HoldDowns, LocalTask, Restarts, Situation, SlotKey, Wanted, Yields, reconcile,
     },
@@ -65,6 +66,10 @@ pub(crate) struct Running {
     /// The spec with which each of this node's tasks was started.
     specs: BTreeMap<TaskId, Arc<ServiceSpec>>,
     singletons: BTreeMap<TaskId, Singleton>,
+    /// A cache of the slots that the plan gives to this node.
+    owned: Vec<SlotKey>,
+    /// The slots of the plan from which `owned` was taken.
+    owned_among: AllSlots,
     restarts: Restarts,
     hold_downs: HoldDowns,
     yields: Yields,
@@ -98,6 +103,8 @@ impl Running {
             updating: Updating::default(),
             specs: BTreeMap::new(),
             singletons: BTreeMap::new(),
+            owned: Vec::new(),
+            owned_among: AllSlots::default(),
             restarts: Restarts::default(),
             hold_downs: HoldDowns::new(hold_down),
             yields: Yields::new(hold_down),
@@ -182,7 +189,7 @@ impl Running {
         };
     }
 
-    fn decide(&self, known: &Knowledge) -> crate::reconcile::Decision {
+    fn decide(&mut self, known: &mut Knowledge) -> crate::reconcile::Decision {
         let services: BTreeMap<ServiceId, Wanted> = known
             .desired
             .catalog
@@ -209,12 +216,9 @@ impl Running {
             .collect();
         let me = known.me();
         let owners = self.owners(known);
-        let concerning: BTreeSet<SlotKey> = owners
-            .iter()
-            .filter(|(_, owner)| **owner == Some(me))
-            .map(|(slot, _)| *slot)
-            .chain(known.tasks.own.live().map(LocalTask::slot_key))
-            .collect();
+        let running = known.tasks.own.live().map(LocalTask::slot_key);
+        let concerning = BTreeSet::from_iter(owners.keys().copied().chain(running));
+        known.tasks.watch(&concerning);
         let elsewhere = known.elsewhere(&concerning);
         let awaited = known.awaited();
         let mut decision = reconcile(&Situation {

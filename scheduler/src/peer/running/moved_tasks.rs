@@ -1,7 +1,7 @@
 //! What a move of data (`moves.rs`) means for this node's tasks: they run on during the copy, and stop for its end.
 //! Also says when the tasks are in a state for a snapshot (`copying/`).
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{collections::BTreeMap, sync::Arc};
 
 use shoal_membership::NodeId;
 
@@ -80,12 +80,18 @@ impl Running {
         }
     }
 
-    /// The owners of all slots. Unlike in the plan, this node owns the slots that it keeps until their data has moved.
-    pub(super) fn owners<'a>(
-        &self,
-        known: &'a Knowledge,
-    ) -> Cow<'a, BTreeMap<SlotKey, Option<NodeId>>> {
-        let mut owners = Cow::Borrowed(&*known.placing.slots);
+    /// The slots that this node owns or runs, with their owners. Unlike in the plan, this node owns the slots that it keeps
+    /// until their data has moved.
+    pub(super) fn owners(&mut self, known: &Knowledge) -> BTreeMap<SlotKey, Option<NodeId>> {
+        let (all, me) = (&known.placing.slots, Some(known.me()));
+        if !Arc::ptr_eq(&self.owned_among, all) {
+            let owned = all.iter().filter(|(_, owner)| **owner == me);
+            self.owned = owned.map(|(slot, _)| *slot).collect();
+            self.owned_among = all.clone();
+        }
+        let mut owners = BTreeMap::from_iter(self.owned.iter().map(|slot| (*slot, me)));
+        let running = known.tasks.own.live().map(LocalTask::slot_key);
+        owners.extend(running.filter_map(|slot| all.get_key_value(&slot)));
         for slot in self.moves.kept() {
             let mut tasks = known
                 .tasks
@@ -96,8 +102,8 @@ impl Running {
             // its owner, this node would update the task to a version that is meant for other nodes.
             let runs_without_owner = self.drained_since.is_none()
                 && tasks.any(|task| task.report.state == TaskState::Running);
-            if owners.get(slot) == Some(&None) && !runs_without_owner {
-                owners.to_mut().insert(*slot, Some(known.me()));
+            if all.get(slot) == Some(&None) && !runs_without_owner {
+                owners.insert(*slot, me);
             }
         }
         owners

@@ -254,11 +254,11 @@ fn report_elsewhere(known: &mut Knowledge, state: TaskState) {
     };
     let reports = Reports {
         incarnation: 1,
-        tasks: vec![Arc::new(task)],
+        tasks: vec![Arc::new(task)].into(),
         ..Reports::default()
     };
     let other = meet(known, 2);
-    known.tasks.reports.insert(other, reports);
+    known.tasks.set_reports(other, reports);
 }
 
 #[test]

@@ -247,9 +247,9 @@ fn tasks_of(known: &Knowledge, services: &BTreeSet<ServiceId>) -> BTreeMap<Servi
     }
     for (node, reports) in &known.tasks.reports {
         let holds = known.holds(node, reports);
-        for task in &reports.tasks {
+        for task in reports.tasks.iter() {
             if services.contains(&task.service) {
-                note(task, reports.running_since.get(&task.id).copied(), holds);
+                note(task, reports.running_since(task), holds);
             }
         }
     }

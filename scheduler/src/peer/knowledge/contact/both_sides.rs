@@ -125,8 +125,8 @@ impl Knowledge {
         }
         for (node, reports) in &self.tasks.reports {
             if self.holds(node, reports) {
-                for task in &reports.tasks {
-                    let seen = reports.running_since.get(&task.id).copied();
+                for task in reports.tasks.iter() {
+                    let seen = reports.running_since(task);
                     add(*node, &self.clock.shown_task(task, seen));
                 }
             }

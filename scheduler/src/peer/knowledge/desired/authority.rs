@@ -105,7 +105,7 @@ impl Desired {
         let key = key.filter(|_| !trust.is_revoked(&record.node));
         key.is_some_and(|key| {
             let cluster = self.registry.cluster();
-            record.is_signed(&cluster, key, config.verifier.as_ref())
+            config.verifier.is_signed(record, &cluster, key)
                 || bugs::is(Bug::UnsignedReportsBelieved)
         })
     }

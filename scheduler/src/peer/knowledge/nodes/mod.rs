@@ -14,8 +14,8 @@ use super::{Clock, Desired};
 use crate::{
     gossip::Heartbeat,
     observed::{
-        Confirmation, GUESTS_MAX, Guest, MOVES_MAX, MoveReport, Observed, PORTS_MAX, Phase,
-        PortTrouble, Record, Status, Topic,
+        GUESTS_MAX, Guest, MOVES_MAX, MoveReport, Observed, PORTS_MAX, Phase, PortTrouble, Record,
+        Status, Topic,
     },
     order::OrderError,
     peer::{Config, Memory},
@@ -188,14 +188,6 @@ impl Nodes {
             && record.topic == Topic::CONFIRMED
             && record.incarnation < self.membership.me().incarnation
             && self.observed.is_news(record)
-    }
-
-    /// The slots that a manager confirms, according to its last report.
-    pub(crate) fn confirmations_of(&self, manager: &NodeId) -> BTreeSet<Confirmation> {
-        let record = self.observed.get(manager, Topic::CONFIRMED);
-        let read = |record: &Record| codec::decode_known::<Confirmation>(&record.body).ok();
-        let confirmed = record.and_then(read).unwrap_or_default();
-        confirmed.into_iter().collect()
     }
 
     /// The error for orders that this demoted node refuses. It names managers that accept them.

@@ -5,8 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use imbl::OrdMap;
-use shoal_membership::{Addresses, NodeId};
+use shoal_membership::{Addresses, NodeId, Others};
 
 use crate::{observed::Phase, peer::Timing, view::NodeStatus};
 
@@ -33,7 +32,7 @@ const FORMER_INCARNATION_GRACE: Duration = Duration::from_secs(5);
 /// The presence of all nodes except this one.
 #[derive(Clone, Debug)]
 pub(crate) struct Presence {
-    nodes: OrdMap<NodeId, NodePresence>,
+    nodes: Others<NodePresence>,
     /// Nodes whose presence may change without an input: dead ones, and returned ones whose old reports still count.
     /// Usually these are few, and only they are checked after each input.
     restless: BTreeSet<NodeId>,
@@ -49,7 +48,7 @@ pub(crate) struct Presence {
 impl Presence {
     pub(crate) fn new(timing: &Timing, now: Duration) -> Self {
         Self {
-            nodes: OrdMap::new(),
+            nodes: Others::default(),
             restless: BTreeSet::new(),
             boot_ends: now.saturating_add(timing.boot_grace),
             away_limit: timing.away_limit,
@@ -61,7 +60,7 @@ impl Presence {
 
     /// Stores the addresses of a member. Returns whether they have changed.
     pub(crate) fn keep_addresses(&mut self, node: NodeId, addresses: Addresses) -> bool {
-        let known = self.nodes.entry(node).or_default();
+        let known = self.nodes.edit().entry(node).or_default();
         let is_new = known.addresses != addresses;
         known.addresses = addresses;
         if !known.is_alive {
@@ -81,7 +80,7 @@ impl Presence {
 
     pub(crate) fn up(&mut self, node: NodeId, incarnation: u64, now: Duration) {
         self.revision += 1;
-        let known = self.nodes.entry(node).or_default();
+        let known = self.nodes.edit().entry(node).or_default();
         if known.incarnation != incarnation && known.was_heard {
             known.former = Some((
                 known.incarnation,
@@ -104,7 +103,7 @@ impl Presence {
 
     pub(crate) fn down(&mut self, node: NodeId, now: Duration) {
         self.revision += 1;
-        let known = self.nodes.entry(node).or_default();
+        let known = self.nodes.edit().entry(node).or_default();
         known.is_alive = false;
         known.was_heard = true;
         known.down_since = Some(now);
@@ -114,12 +113,16 @@ impl Presence {
 
     /// Forgets nodes that are no longer members.
     pub(crate) fn keep_only(&mut self, roster: impl Fn(&NodeId) -> bool) {
-        let gone = self.nodes.keys().filter(|node| !roster(node));
+        let gone = self
+            .nodes
+            .iter()
+            .map(|(node, _)| node)
+            .filter(|node| !roster(node));
         let gone: Vec<NodeId> = gone.copied().collect();
         for node in &gone {
             self.nodes.remove(node);
         }
-        self.restless.retain(|node| self.nodes.contains_key(node));
+        self.restless.retain(|node| self.nodes.get(node).is_some());
     }
 
     pub(crate) fn is_alive(&self, node: &NodeId) -> bool {
@@ -142,6 +145,12 @@ impl Presence {
             .iter()
             .filter(|(_, known)| known.is_alive)
             .map(|(node, _)| *node)
+    }
+
+    pub(crate) fn has_addresses(&self, node: &NodeId) -> bool {
+        self.nodes
+            .get(node)
+            .is_some_and(|known| !known.addresses.is_empty())
     }
 
     pub(crate) fn addresses(&self, node: &NodeId) -> Addresses {
@@ -195,7 +204,7 @@ impl Presence {
     pub(crate) fn deadline(&mut self, now: Duration) -> Option<Duration> {
         let nodes = &mut self.nodes;
         self.restless.retain(|node| {
-            nodes.get_mut(node).is_some_and(|known| {
+            nodes.edit().get_mut(node).is_some_and(|known| {
                 known.former = known.former.filter(|(_, until)| *until > now);
                 !known.is_alive || known.former.is_some()
             })
@@ -228,7 +237,7 @@ impl Presence {
     ) -> Vec<(NodeId, Addresses)> {
         let mut due = Vec::new();
         for node in &self.restless {
-            let Some(known) = self.nodes.get_mut(node) else {
+            let Some(known) = self.nodes.edit().get_mut(node) else {
                 continue;
             };
             if !known.is_missing() || !is_wanted(node) || known.next_announce > now {

@@ -4,8 +4,13 @@
 
 pub(in crate::peer) mod reports;
 pub(in crate::peer) mod running;
+mod times;
+mod watched;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use imbl::OrdMap;
 use shoal_membership::NodeId;
@@ -16,6 +21,7 @@ use crate::{
 };
 use reports::Reports;
 use running::RunningNow;
+use watched::Watched;
 
 /// The tasks of all nodes, as far as this node knows.
 #[derive(Debug)]
@@ -27,8 +33,9 @@ pub(crate) struct Tasks {
     /// Slots that this node refuses to run, with the reason and the time (monotonic) at which it withdraws the
     /// refusal.
     pub(crate) refusals: BTreeMap<SlotKey, (Refusal, Duration)>,
-    /// The tasks that other nodes report.
+    /// The tasks that other nodes report. Add entries only with [`Self::set_reports`].
     pub(crate) reports: OrdMap<NodeId, Reports>,
+    watched: Watched,
     /// The running slots that count for placement.
     pub(crate) running_now: RunningNow,
 }
@@ -41,6 +48,7 @@ impl Tasks {
             own: LocalTasks::default(),
             refusals: BTreeMap::new(),
             reports: OrdMap::new(),
+            watched: Watched::new(BTreeSet::new(), []),
             running_now: RunningNow::default(),
         }
     }

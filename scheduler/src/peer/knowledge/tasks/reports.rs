@@ -2,97 +2,76 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    hash::BuildHasher,
     sync::Arc,
     time::Duration,
 };
 
-use rustc_hash::FxBuildHasher;
 use shoal_membership::NodeId;
 
-use super::Tasks;
+use super::{Tasks, times::Times};
 use crate::{
-    observed::{Phase, Record, Topic},
+    observed::{
+        Phase, Record, Topic,
+        kept::{Content, ReportedTasks},
+    },
     peer::{Knowledge, knowledge::Desired},
     placement::{RunningSlot, RunningSlots},
     reconcile::{Elsewhere, SETTLED_AFTER, SlotKey},
     spec::Availability,
-    task::{TaskId, TaskReport, TaskState},
+    task::{TaskReport, TaskState, running_slots},
 };
 
 /// The tasks of another node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reports {
     pub(crate) incarnation: u64,
-    pub(crate) tasks: Vec<Arc<TaskReport>>,
+    pub(crate) tasks: Arc<Vec<Arc<TaskReport>>>,
     /// The slots of the tasks that have not ended. The list is only replaced if it has changed.
     pub(crate) slots: RunningSlots,
     /// When this node first heard of each task (monotonic).
-    pub(crate) heard_at: BTreeMap<TaskId, Duration>,
-    /// When this node first saw each task run (monotonic).
-    pub(crate) running_since: BTreeMap<TaskId, Duration>,
+    pub(crate) heard_at: Times,
+    /// When this node first saw each running task run (monotonic).
+    pub(crate) seen_running_at: Times,
 }
 
-/// A few slots that are looked for among the tasks of all nodes.
-struct Sought<'a> {
-    slots: &'a BTreeSet<SlotKey>,
-    /// A bit for each hash of a slot. Most tasks are ruled out by their bit, which is faster than a search in `slots`.
-    bits: [u64; 64],
-}
+impl Reports {
+    /// When this node first saw one of these tasks run (monotonic). `None`: the task does not run.
+    pub(crate) fn running_since(&self, task: &TaskReport) -> Option<Duration> {
+        (task.state == TaskState::Running).then(|| self.seen_running_at.of(task.id))
+    }
 
-impl<'a> Sought<'a> {
-    fn new(slots: &'a BTreeSet<SlotKey>) -> Self {
-        let mut bits = [0; 64];
-        for (word, bit) in slots.iter().map(Self::place) {
-            bits[word] |= bit;
+    /// Takes over the times of the tasks that were already in the report before.
+    fn keep_times_of(&mut self, before: &Self, now: Duration) {
+        let known = BTreeMap::from_iter(before.tasks.iter().map(|task| (task.id, task)));
+        let (mut heard, mut running) = (Vec::new(), Vec::new());
+        for task in self.tasks.iter() {
+            let known = known.get(&task.id);
+            heard.push((task.id, known.map_or(now, |_| before.heard_at.of(task.id))));
+            if task.state == TaskState::Running {
+                let since = known.and_then(|known| before.running_since(known));
+                running.push((task.id, since.unwrap_or(now)));
+            }
         }
-        Self { slots, bits }
+        self.heard_at = Times::from_iter(heard);
+        self.seen_running_at = Times::from_iter(running);
     }
-
-    fn place(slot: &SlotKey) -> (usize, u64) {
-        let [word, bit, ..] = FxBuildHasher.hash_one(slot).to_le_bytes();
-        (usize::from(word % 64), 1 << (bit % 64))
-    }
-
-    /// The tasks of a node in these slots.
-    fn among(&self, reports: &'a Reports) -> impl Iterator<Item = &'a Arc<TaskReport>> {
-        reports.tasks.iter().filter(|task| {
-            let slot = (task.service, task.slot);
-            let (word, bit) = Self::place(&slot);
-            self.bits[word] & bit != 0 && self.slots.contains(&slot)
-        })
-    }
-}
-
-/// The slots of the tasks that have not ended.
-fn running_slots<'a>(tasks: impl Iterator<Item = &'a TaskReport>) -> RunningSlots {
-    let live = tasks.filter(|task| !task.state.is_terminal());
-    let slots = live.map(|task| RunningSlot {
-        service: task.service,
-        slot: task.slot,
-        moves: task.moves,
-    });
-    let slots: BTreeSet<RunningSlot> = slots.collect();
-    let mut slots: Vec<RunningSlot> = slots.into_iter().collect();
-    // While an update replaces a task, the slot may have two tasks.
-    slots.dedup_by_key(|running| running.key());
-    RunningSlots::new(slots)
 }
 
 impl Knowledge {
     /// Stores a record of another node, or one that this node made in an earlier run. Returns whether it was news.
     pub(crate) fn keep_record(&mut self, record: &Record) -> bool {
         let kept = self.config.verifier.keep(record);
-        if !self.nodes.observed.apply(kept.record) {
+        if !self.nodes.observed.apply(kept.clone()) {
             return false;
         }
         match record.topic {
             Topic::TASKS => {
-                match kept.tasks {
-                    Ok(tasks) => self.tasks_reported(record, tasks),
-                    Err(error) => {
+                match kept.content() {
+                    Content::Tasks(tasks) => self.tasks_reported(record, tasks),
+                    Content::UnreadableTasks(error) => {
                         tracing::warn!(node = %record.node, %error, "ignoring a report of tasks that can't be read");
                     }
+                    _ => {}
                 }
                 self.revisions.tasks_changed_on(&self.desired, &record.node);
             }
@@ -108,28 +87,30 @@ impl Knowledge {
     }
 
     /// Stores the tasks that a node reports.
-    fn tasks_reported(&mut self, record: &Record, tasks: Vec<Arc<TaskReport>>) {
+    fn tasks_reported(&mut self, record: &Record, reported: &ReportedTasks) {
         let now = self.clock.now.monotonic;
-        let reports = self.tasks.reports.entry(record.node).or_default();
-        let heard = std::mem::take(&mut reports.heard_at);
-        reports.heard_at = tasks
-            .iter()
-            .map(|task| (task.id, heard.get(&task.id).copied().unwrap_or(now)))
-            .collect();
-        let seen = std::mem::take(&mut reports.running_since);
-        reports.running_since = tasks
-            .iter()
-            .filter(|task| task.state == TaskState::Running)
-            .map(|task| (task.id, seen.get(&task.id).copied().unwrap_or(now)))
-            .collect();
-        reports.incarnation = record.incarnation;
-        let slots = running_slots(tasks.iter().map(Arc::as_ref));
-        let before = std::mem::replace(&mut reports.tasks, tasks);
-        self.leased.must_ask |= self.leased.has_freed_lease(&before, &reports.tasks);
-        if reports.slots != slots {
-            reports.slots = slots;
-            self.running_slots_changed(record.node);
+        let mut reports = Reports {
+            incarnation: record.incarnation,
+            tasks: reported.tasks.clone(),
+            slots: reported.slots.clone(),
+            heard_at: Times::all(now),
+            seen_running_at: Times::all(now),
+        };
+        let before = self
+            .tasks
+            .reports
+            .get(&record.node)
+            .cloned()
+            .unwrap_or_default();
+        if !before.tasks.is_empty() {
+            reports.keep_times_of(&before, now);
         }
+        self.leased.must_ask |= self.leased.has_freed_lease(&before.tasks, &reports.tasks);
+        match reports.slots == before.slots {
+            true => reports.slots = before.slots,
+            false => self.running_slots_changed(record.node),
+        }
+        self.tasks.set_reports(record.node, reports);
     }
 
     /// The slots for which a node has a task, according to its own report. Tasks that have ended or are being stopped
@@ -174,12 +155,8 @@ impl Knowledge {
     /// The tasks in these slots that other nodes report.
     pub(crate) fn elsewhere(&self, slots: &BTreeSet<SlotKey>) -> BTreeMap<SlotKey, Vec<Elsewhere>> {
         let mut elsewhere: BTreeMap<SlotKey, Vec<Elsewhere>> = BTreeMap::new();
-        if slots.is_empty() {
-            return elsewhere;
-        }
-        let sought = Sought::new(slots);
-        for (node, reports) in &self.tasks.reports {
-            let mut tasks = sought.among(reports).peekable();
+        for (node, reports) in self.tasks.reports_about(slots) {
+            let mut tasks = reports.tasks_in(slots).peekable();
             if tasks.peek().is_none() || !self.holds(node, reports) {
                 continue;
             }
@@ -213,14 +190,9 @@ impl Knowledge {
     /// When the next task of another node in these slots settles (monotonic).
     pub(crate) fn next_settling(&self, slots: &BTreeSet<SlotKey>) -> Option<Duration> {
         let now = self.clock.now.monotonic;
-        if slots.is_empty() {
-            return None;
-        }
-        let sought = Sought::new(slots);
         self.tasks
-            .reports
-            .values()
-            .flat_map(|reports| sought.among(reports).map(move |task| (reports, task)))
+            .reports_about(slots)
+            .flat_map(|(_, reports)| reports.tasks_in(slots).map(move |task| (reports, task)))
             .filter_map(|(reports, task)| settles_at(&self.desired, reports, task))
             .filter(|at| *at > now)
             .min()
@@ -247,8 +219,8 @@ impl Tasks {
 
     /// How many times a slot has moved if this node starts it now. It has moved if another node ran it last.
     pub(crate) fn moves_with(&self, slot: &SlotKey) -> u64 {
-        let others = self.reports.values();
-        let others = others.filter_map(|reports| moves_in(&reports.slots, slot));
+        let others = self.reports_about(&[*slot].into());
+        let others = others.filter_map(|(_, reports)| moves_in(&reports.slots, slot));
         if let Some(moves) = others.max() {
             return moves.saturating_add(1);
         }
@@ -265,7 +237,7 @@ fn moves_in(slots: &RunningSlots, slot: &SlotKey) -> Option<u64> {
 
 /// When a running task counts as settled (monotonic). If its health is checked, that is at once.
 fn settles_at(desired: &Desired, reports: &Reports, task: &TaskReport) -> Option<Duration> {
-    let since = *reports.running_since.get(&task.id)?;
+    let since = reports.running_since(task)?;
     let service = desired.catalog.services().get(&task.service);
     let is_checked = service
         .and_then(|service| service.spec.container().healthcheck.as_ref())
@@ -284,7 +256,7 @@ mod tests {
     use super::*;
     use crate::{
         observed::kept::ADDRESSES_OF_NODE_MAX,
-        task::{ADDRESSES_MAX, Slot},
+        task::{ADDRESSES_MAX, Slot, TaskId},
     };
     use crate::{
         peer::samples::{at, knowledge, meet, secret},
@@ -332,5 +304,31 @@ mod tests {
         let numbers: Vec<usize> = believed.map(|task| task.addresses.len()).collect();
         assert_eq!((numbers[0], numbers[199]), (ADDRESSES_MAX, 0));
         assert_eq!(numbers.iter().sum::<usize>(), ADDRESSES_OF_NODE_MAX);
+    }
+
+    #[test]
+    fn a_task_keeps_the_times_at_which_it_was_first_reported_and_first_ran() {
+        let (mut known, _) = knowledge(1, &[1, 2], at(0, 0));
+        let other = meet(&mut known, 2);
+        let mut task = TaskReport::running(TaskId(1), ServiceId(1), Slot::Number(1));
+        for (second, state) in
+            (1..).zip([TaskState::Starting, TaskState::Running, TaskState::Running])
+        {
+            (known.clock.now, task.state) = (at(second, 0), state);
+            let (cluster, body) = (
+                known.desired.registry.cluster(),
+                codec::encode(&vec![task.clone()]),
+            );
+            assert!(known.keep_record(&Record::sign(
+                &secret(2),
+                &cluster,
+                Topic::TASKS,
+                (1, second),
+                body
+            )));
+        }
+        let reports = &known.tasks.reports[&other];
+        assert_eq!(reports.heard_at.of(task.id), Duration::from_secs(1));
+        assert_eq!(reports.running_since(&task), Some(Duration::from_secs(2)));
     }
 }

@@ -18,10 +18,7 @@
 //! If all other managers are down, nobody can confirm the slots of the last one, so these need no confirmation.
 //! Otherwise its new tasks would count as not running until another manager returns, and that may never happen.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-};
+use std::{collections::BTreeSet, ops::Bound};
 
 use imbl::OrdMap;
 use shoal_membership::NodeId;
@@ -97,7 +94,7 @@ impl Knowledge {
         if self.desired.is_demoted() || !self.placing.input.version.keeps_running_slots() {
             return confirmed;
         }
-        let before = self.nodes.confirmations_of(&self.me());
+        let before = self.nodes.observed.confirmations_of(&self.me());
         let undisputed = match self.has_forgotten() {
             true => self.tasks.undisputed_slots(),
             false => BTreeSet::new(),
@@ -106,7 +103,7 @@ impl Knowledge {
             let slot = (one.service, one.slot);
             let is_undisputed =
                 undisputed.contains(&slot) && !self.desired.registry.trust().is_demoted(&one.node);
-            before.contains(one) || self.placing.gave(&slot, one.node) || is_undisputed
+            before.binary_search(one).is_ok() || self.placing.gave(&slot, one.node) || is_undisputed
         };
         for node in confirmed_by(&self.desired, self.me()) {
             let running = self.tasks.running_slots_of(&node);
@@ -141,13 +138,12 @@ impl Knowledge {
     /// Whether a node runs a slot, and a manager confirms that a plan has given it the slot. This uses the latest
     /// reports, also those that came after the slots were last counted.
     pub(crate) fn is_confirmed_to_run(&self, slot: &SlotKey, node: &NodeId) -> bool {
-        let slots = self.slots_that_count(*node, &mut BTreeMap::new());
+        let slots = self.slots_that_count(*node);
         slots.binary_search_by_key(slot, RunningSlot::key).is_ok()
     }
 
     /// Counts the running slots that may have changed. Returns whether other slots count now.
     pub(crate) fn count_running_slots(&mut self) -> bool {
-        let mut confirmed = BTreeMap::new();
         let mut has_changed = false;
         let only = self.only_manager();
         let before = std::mem::replace(&mut self.tasks.running_now.only_manager, only);
@@ -156,13 +152,19 @@ impl Knowledge {
             self.tasks.running_now.outdated.extend(concerned);
         }
         for node in std::mem::take(&mut self.tasks.running_now.outdated) {
-            let slots = self.slots_that_count(node, &mut confirmed);
+            let slots = self.slots_that_count(node);
             let counted = &mut self.tasks.running_now.counted;
-            let before = match slots.is_empty() {
+            if counted
+                .get(&node)
+                .map_or(slots.is_empty(), |before| *before == slots)
+            {
+                continue;
+            }
+            match slots.is_empty() {
                 true => counted.remove(&node),
-                false => counted.insert(node, slots.clone()),
+                false => counted.insert(node, slots),
             };
-            has_changed |= before.unwrap_or_default() != slots;
+            has_changed = true;
         }
         has_changed
     }
@@ -174,12 +176,8 @@ impl Knowledge {
         managers.next().filter(|_| managers.next().is_none())
     }
 
-    /// The slots that a node runs and a manager confirms. `confirmed`: the managers' reports that were read so far.
-    fn slots_that_count(
-        &self,
-        node: NodeId,
-        confirmed: &mut BTreeMap<NodeId, BTreeSet<Confirmation>>,
-    ) -> RunningSlots {
+    /// The slots that a node runs and a manager confirms.
+    fn slots_that_count(&self, node: NodeId) -> RunningSlots {
         let reported = self.tasks.running_slots_of(&node);
         if reported.is_empty() || !self.desired.catalog.roster().contains_key(&node) {
             return RunningSlots::default();
@@ -187,18 +185,23 @@ impl Knowledge {
         if self.tasks.running_now.only_manager == Some(node) {
             return reported;
         }
-        let managers: Vec<NodeId> = managers_for(&self.desired, node).collect();
-        for manager in &managers {
-            let read = || self.nodes.confirmations_of(manager);
-            confirmed.entry(*manager).or_insert_with(read);
+        let mut unconfirmed = reported.to_vec();
+        for manager in managers_for(&self.desired, node) {
+            // Both lists are sorted.
+            let all = self.nodes.observed.confirmations_of(&manager);
+            let mut confirmed = all[all.partition_point(|one| one.node < node)..]
+                .iter()
+                .peekable();
+            unconfirmed.retain(|running| {
+                let needed = confirmation(node, running);
+                while confirmed.next_if(|one| **one < needed).is_some() {}
+                confirmed.peek() != Some(&&needed)
+            });
+            if unconfirmed.is_empty() {
+                return reported;
+            }
         }
-        let counts = |running: &&RunningSlot| {
-            let one = confirmation(node, running);
-            managers.iter().any(|by| confirmed[by].contains(&one))
-        };
-        if reported.iter().all(|running| counts(&running)) {
-            return reported;
-        }
+        let counts = |running: &&RunningSlot| unconfirmed.binary_search(running).is_err();
         RunningSlots::new(reported.iter().filter(counts).copied().collect())
     }
 }
@@ -227,7 +230,7 @@ fn members_after(desired: &Desired, node: NodeId) -> impl DoubleEndedIterator<It
 }
 
 /// The managers that confirm the slots of this node.
-fn managers_for(desired: &Desired, node: NodeId) -> impl Iterator<Item = NodeId> + '_ {
+pub(crate) fn managers_for(desired: &Desired, node: NodeId) -> impl Iterator<Item = NodeId> + '_ {
     let trust = desired.registry.trust();
     let managers = members_after(desired, node);
     let managers = managers.filter(move |one| !trust.is_demoted(one));

@@ -58,11 +58,11 @@ impl Observer {
         let now = self.known.clock.now.monotonic;
         let reports = Reports {
             incarnation: 1,
-            running_since: tasks.iter().map(|task| (task.id, now)).collect(),
-            tasks,
+            seen_running_at: tasks.iter().map(|task| (task.id, now)).collect(),
+            tasks: tasks.into(),
             ..Reports::default()
         };
-        self.known.tasks.reports.insert(node(number), reports);
+        self.known.tasks.set_reports(node(number), reports);
     }
 
     /// Makes a new plan that gives the first slots to these nodes. `kept`: the nodes are paused and keep their slots.

@@ -33,7 +33,7 @@ fn report(known: &mut Knowledge, number: u8, slots: &[SlotKey]) {
         slots: Arc::new(slots.collect()),
         ..Reports::default()
     };
-    known.tasks.reports.insert(node(number), reports);
+    known.tasks.set_reports(node(number), reports);
     known.running_slots_changed(node(number));
 }
 

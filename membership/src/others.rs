@@ -1,0 +1,87 @@
+//! A map with a value for each other node.
+//!
+//! Simulated nodes start from copies of one map with all nodes. If each removed itself, it would get its own copy of the
+//! tree's root, and lookups would miss the processor's cache. So the own entry is only hidden, until the map changes.
+
+use std::ops::RangeBounds;
+
+use imbl::OrdMap;
+
+use crate::NodeId;
+
+/// Values by node id. Copies share their memory.
+#[derive(Clone, Debug)]
+pub struct Others<V> {
+    map: OrdMap<NodeId, V>,
+    /// A key of the map that counts as removed.
+    hidden: Option<NodeId>,
+}
+
+impl<V> Default for Others<V> {
+    fn default() -> Self {
+        Self {
+            map: OrdMap::new(),
+            hidden: None,
+        }
+    }
+}
+
+impl<V: Clone> Others<V> {
+    /// The value of a node.
+    #[must_use]
+    pub fn get(&self, node: &NodeId) -> Option<&V> {
+        self.map.get(node).filter(|_| self.hidden != Some(*node))
+    }
+
+    /// The nodes in this range with their values, in the order of their ids.
+    pub fn range(&self, ids: impl RangeBounds<NodeId>) -> impl Iterator<Item = (&NodeId, &V)> {
+        self.map
+            .range(ids)
+            .filter(|(node, _)| self.hidden != Some(**node))
+    }
+
+    /// All nodes with their values, in the order of their ids.
+    pub fn iter(&self) -> impl Iterator<Item = (&NodeId, &V)> {
+        self.map
+            .iter()
+            .filter(|(node, _)| self.hidden != Some(**node))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.map.len() - usize::from(self.hidden.is_some())
+    }
+
+    /// Removes a node and returns its value.
+    pub fn remove(&mut self, node: &NodeId) -> Option<V> {
+        let value = self.edit().get(node)?.clone();
+        self.hidden = Some(*node);
+        Some(value)
+    }
+
+    /// The map, for other changes.
+    pub fn edit(&mut self) -> &mut OrdMap<NodeId, V> {
+        if let Some(hidden) = self.hidden.take() {
+            self.map.remove(&hidden);
+        }
+        &mut self.map
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removed_node_is_gone_although_the_map_is_still_shared() {
+        let [one, two] = [1, 2].map(|number| NodeId::from_bytes([number; 16]));
+        let mut all = Others::<u8>::default();
+        all.edit().extend([(one, 1), (two, 2)]);
+        let mut others = all.clone();
+        assert_eq!(others.remove(&one), Some(1));
+        assert!(others.map.ptr_eq(&all.map));
+        assert_eq!((others.get(&one), others.len()), (None, 1));
+        assert!(others.iter().chain(others.range(..)).eq([(&two, &2); 2]));
+        assert_eq!(others.edit().insert(one, 3), None);
+        assert_eq!(others.get(&one), Some(&3));
+    }
+}
