@@ -146,6 +146,35 @@ fn a_snapshot_is_exact_and_no_failure_or_restore_loses_data() {
     remove_stack(lab, "kept");
 }
 
+/// Makes the start of the next `docker exec` wait at a pipe, until the container has been frozen for a long time.
+const SLOW_EXEC: &str = r"
+rm -f /etc/group; mkfifo /etc/group
+(last=$(date +%s)
+ while now=$(date +%s); [ $((now - last)) -lt 15 ]; do last=$now; echo $now >/data/now; sleep 1; done
+ mv /etc/group /pipe; : >/pipe) </dev/null >/dev/null 2>&1 &";
+
+/// Seen with Docker 20.10: a database stayed frozen for ever.
+#[test]
+fn a_task_is_resumed_although_it_was_paused_while_a_command_started_in_it() {
+    let Some(turn) = Turn::take() else { return };
+    let lab = turn.lab();
+    let task = deploy(lab, "raced", "pause: 30s");
+    inside(lab, &task, SLOW_EXEC);
+    let exec = format!(
+        "DOCKER_HOST=$ENGINE timeout 120 docker exec {} true",
+        task.1
+    );
+    within(SOON, "the end of the command", || {
+        lab.run(&["run", "1", "sh", "-c", &exec])
+            .checked()
+            .map(drop)
+    });
+    // The engine refuses this while it lists the container as paused.
+    inside(lab, &task, "test -p /pipe");
+    assert_eq!(lab.wait_until_settled("raced_db", 1, &[1], SOON), [task]);
+    remove_stack(lab, "raced");
+}
+
 #[test]
 fn a_copy_survives_a_full_disk_and_goes_on_after_power_cuts() {
     const MIB: u64 = 1 << 20;
@@ -194,7 +223,8 @@ fn a_copy_survives_a_full_disk_and_goes_on_after_power_cuts() {
     lab.run(&["crash", "1"]).ok();
     lab.run(&["agent", "1"]).ok();
     wait_for_bytes(48 * MIB);
-    for step in ["kill", "boot", "mend"] {
+    // Killing a machine may take many seconds. Meanwhile, no new copy must begin on the other one.
+    for step in ["cut", "kill", "boot", "mend"] {
         for keeper in ["2", "3"] {
             lab.run(&[step, keeper]).ok();
         }

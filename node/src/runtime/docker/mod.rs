@@ -18,6 +18,7 @@ mod engine;
 mod error;
 mod facts;
 mod fenced;
+mod freezer;
 mod given_addresses;
 mod image_fit;
 mod image_source;

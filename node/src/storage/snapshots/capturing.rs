@@ -148,15 +148,10 @@ impl<'a> ReservedVolumes<'a> {
         Ok(())
     }
 
-    async fn pause(&self, writers: BTreeSet<String>) -> Result<Vec<Option<Paused>>, CopyFailure> {
+    async fn pause(&self, writers: BTreeSet<String>) -> Result<Vec<Paused>, CopyFailure> {
         let notes = self.shared.paused_folder();
         let socket = self.shared.engine.socket().unwrap_or(&notes).to_owned();
-        let paused = files::blocking(move || {
-            writers
-                .iter()
-                .map(|one| Paused::new(&socket, &notes, one))
-                .collect()
-        });
+        let paused = files::blocking(move || Paused::all(&socket, &notes, &writers));
         paused.await.map_err(|error| {
             CopyFailure::interruption(format!("can't pause the task for the snapshot: {error}"))
         })
