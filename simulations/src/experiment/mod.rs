@@ -39,22 +39,35 @@ pub fn memory_estimate(plan: &Plan) -> u64 {
         return placement.memory_estimate(plan.cluster.nodes) + traced * TASK_BYTES;
     }
     let machines = plan.machines() as u64;
-    let tasks: u64 = plan
+    let replicas: u64 = plan
         .services
         .iter()
         .map(|service| service.tasks(plan.cluster.nodes))
-        .fold(traced, u64::saturating_add);
-    machines * NODE_BYTES
-        + machines * machines * MEMBER_BYTES
-        + machines.saturating_mul(tasks).saturating_mul(TASK_BYTES)
+        .fold(0, u64::saturating_add);
+    let known_replicas = machines.saturating_mul(replicas);
+    let parts = [
+        machines * NODE_BYTES,
+        // foca's list grows by doubling.
+        machines * machines.next_power_of_two() * MEMBER_BYTES,
+        machines.saturating_mul(traced).saturating_mul(TASK_BYTES),
+        known_replicas.saturating_mul(REPLICA_BYTES),
+        known_replicas
+            .saturating_mul(TASK_BYTES)
+            .min(RUMOUR_BYTES_MAX),
+    ];
+    parts.into_iter().fold(0, u64::saturating_add)
 }
 
 /// Bytes that a node needs for itself.
 const NODE_BYTES: u64 = 200 << 10;
 /// Bytes that a node needs for each other node, without the data that all nodes share.
 const MEMBER_BYTES: u64 = 60;
-/// Bytes that a node needs for each task.
+/// Bytes that a node needs for each task of a trace, or for the rumours about any task.
 const TASK_BYTES: u64 = 4_000;
+/// Bytes that a node needs for each replica of a service, if it can't share its placement with other nodes.
+const REPLICA_BYTES: u64 = 400;
+/// The size of all rumours that are on their way. Beyond it, nodes stop forwarding them.
+const RUMOUR_BYTES_MAX: u64 = 1 << 30;
 
 /// The measures and series of a run so far, by name.
 #[derive(Debug, Default)]
