@@ -28,7 +28,7 @@ pub const ADDRESSES_MAX: usize = 4;
 #[serde(try_from = "Vec<SocketAddr>", into = "Vec<SocketAddr>")]
 pub struct Addresses(Option<Arc<List>>);
 
-/// Each packet is decoded into several lists. A single address needs no second allocation.
+/// Stores a single address inline, which saves allocations when a packet is decoded.
 type List = SmallVec<[SocketAddr; 1]>;
 
 /// More addresses than a node may have.

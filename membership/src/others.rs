@@ -1,7 +1,7 @@
 //! A map with a value for each other node.
 //!
 //! Simulated nodes start from copies of one map with all nodes. If each removed itself, it would get its own copy of the
-//! tree's root, and lookups would miss the processor's cache. So the own entry is only hidden, until the map changes.
+//! tree's root, and lookups would miss the processor's cache. So `remove` only hides an entry. The next change deletes it.
 
 use std::ops::RangeBounds;
 

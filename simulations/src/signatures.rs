@@ -1,6 +1,6 @@
 //! Shares the results of signature checks between all machines, so that the same signature is rarely checked twice.
 //!
-//! The result depends only on key, message and signature. Every report reaches every machine. Without sharing, ten
+//! The result depends only on record, cluster and key. Every report reaches every machine. Without sharing, ten
 //! thousand machines would make the same check ten thousand times, and hold ten thousand copies of each report.
 
 use std::sync::{Mutex, PoisonError};

@@ -54,6 +54,7 @@ impl From<Record> for KeptRecord {
                 let mut all = codec::decode_known(&record.body).unwrap_or_default();
                 all.sort_unstable();
                 all.dedup();
+                all.shrink_to_fit();
                 Content::Confirmations(all)
             }
             _ => Content::Other,

@@ -41,7 +41,7 @@ impl ReusablePlan {
     }
 
     /// Whether this input certainly gives the same plan.
-    pub fn holds_for(&mut self, input: &Input) -> bool {
+    pub fn is_valid_for(&mut self, input: &Input) -> bool {
         let Input {
             version,
             load_caps,
@@ -99,7 +99,7 @@ mod tests {
         let mut input = input(10, [service(30), service(3)]);
         let mut made = ReusablePlan::new(&mut Planner::default(), input.clone());
         run_all(&mut input, &made.plan());
-        assert!(made.holds_for(&input));
+        assert!(made.is_valid_for(&input));
     }
 
     fn cluster_with_room() -> impl Strategy<Value = Input> {
@@ -132,7 +132,7 @@ mod tests {
                 }
                 let new = plan(&input);
                 for made in &mut all {
-                    prop_assert!(!made.holds_for(&input) || *made.plan() == new);
+                    prop_assert!(!made.is_valid_for(&input) || *made.plan() == new);
                 }
             }
         }

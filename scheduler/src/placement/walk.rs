@@ -39,7 +39,7 @@ pub(super) struct Outcome<'a> {
     pub(super) allocations: Allocations<'a>,
     pub(super) globals: global::Globals,
     pub(super) bindings: BTreeMap<u32, Binding>,
-    /// Whether the first pass has placed all slots, and those of each service in a single round. Kept slots don't count.
+    /// Whether the first pass has placed all slots, with one rounding for each service. Kept slots don't count.
     pub(super) is_uniform: bool,
 }
 

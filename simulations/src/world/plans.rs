@@ -29,7 +29,10 @@ pub(crate) struct Plans {
 impl Plans {
     /// Returns the plan for this input.
     pub(super) fn plan(&mut self, input: Input) -> Arc<Plan> {
-        let place = self.made.iter_mut().position(|made| made.holds_for(&input));
+        let place = self
+            .made
+            .iter_mut()
+            .position(|made| made.is_valid_for(&input));
         let made = place.and_then(|place| self.made.remove(place));
         let made = made.unwrap_or_else(|| ReusablePlan::new(&mut self.planner, input));
         let plan = made.plan();

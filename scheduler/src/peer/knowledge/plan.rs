@@ -87,7 +87,7 @@ pub(crate) struct EligibleNodes {
     pub(crate) based_on: Option<u64>,
     pub(crate) nodes: OrdMap<NodeId, Arc<placement::Node>>,
     /// This node, and the others that refuse slots.
-    pub(crate) refusing: BTreeSet<NodeId>,
+    pub(crate) may_refuse: BTreeSet<NodeId>,
     /// The nodes that draw their share of the running slots.
     pub(crate) drawing: BTreeSet<NodeId>,
 }

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
-use super::{Outbox, rumours::fanout};
+use super::{
+    Outbox,
+    rumours::{RUMOUR_BYTES_MAX, fanout},
+};
 use crate::{
     gossip::{Rumour, seal_message},
     observed::Record,
@@ -42,7 +45,9 @@ impl Outbox {
     /// a manager would get the reports of its nodes seconds apart, and would add a new record to the flood for each.
     pub(super) fn tell_managers_in_flood(&mut self, known: &Knowledge, record: &Record) {
         let share = share(known.nodes.living.len());
-        if self.forwarding.level(share, known.clock.now.monotonic) < share {
+        if self.forwarding.level(share, known.clock.now.monotonic) < share
+            || record.body.len() > RUMOUR_BYTES_MAX
+        {
             return;
         }
         let bytes = seal_message(&Rumour {

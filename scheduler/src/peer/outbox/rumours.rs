@@ -17,7 +17,7 @@ use crate::{
 /// The minimum number of peers that get a rumour. In a smaller cluster, all peers get it.
 const FANOUT_MIN: usize = 3;
 /// The maximum size of one rumour, in bytes. Anti-entropy delivers what does not fit.
-const RUMOUR_BYTES_MAX: usize = 512 * 1024;
+pub(super) const RUMOUR_BYTES_MAX: usize = 512 * 1024;
 
 /// News that is sent after the current input has been processed.
 #[derive(Debug, Default)]

@@ -49,7 +49,7 @@ pub(super) fn placement_input(known: &mut Knowledge) -> Option<placement::Input>
             .map(|(id, service)| (*id, quotas.placed_spec(service)))
             .collect(),
         nodes: eligible.nodes.clone(),
-        refusals: all_refusals(known, &eligible.refusing),
+        refusals: all_refusals(known, &eligible.may_refuse),
         homes: placement_homes(&known.desired),
         running: match version.keeps_running_slots() {
             true => known.tasks.running_now.counted().clone(),
@@ -62,11 +62,15 @@ pub(super) fn placement_input(known: &mut Knowledge) -> Option<placement::Input>
     })
 }
 
+/// Counts each change of the catalog, since more than the nodes' own entries matter: a lock of the cluster fixes their names.
 fn revision_for_nodes(known: &Knowledge) -> u64 {
-    known.revision_for_plan() + known.nodes.presence.addresses_revision
+    known.revision_for_plan()
+        + known.desired.catalog.revision
+        + known.nodes.presence.addresses_revision
 }
 
-/// Whether [`eligible_nodes`] would return the same again. No revision counts this node's own addresses and phase.
+/// Whether [`eligible_nodes`] would return the same again. This node's own addresses and phase have no revision, so
+/// they are compared directly.
 fn is_current(known: &Knowledge, eligible: &EligibleNodes) -> bool {
     let me = known.me();
     let own = known.is_eligible(&me).then(|| placement_node(known, &me));
@@ -95,7 +99,7 @@ fn eligible_nodes(known: &Knowledge) -> EligibleNodes {
     EligibleNodes {
         based_on: Some(revision_for_nodes(known)),
         nodes,
-        refusing: ids.iter().copied().filter(may_refuse).collect(),
+        may_refuse: ids.iter().copied().filter(may_refuse).collect(),
         drawing: ids.iter().copied().filter(|id| known.draws(id)).collect(),
     }
 }
@@ -133,10 +137,10 @@ pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::N
 
 fn all_refusals(
     known: &Knowledge,
-    refusing: &BTreeSet<NodeId>,
+    may_refuse: &BTreeSet<NodeId>,
 ) -> BTreeMap<(ServiceId, Slot, NodeId), String> {
     let mut all = BTreeMap::new();
-    for node in refusing {
+    for node in may_refuse {
         let refusals = if *node == known.me() {
             known.tasks.own_refusals()
         } else {
@@ -223,7 +227,7 @@ mod tests {
     use super::*;
     use crate::{
         payload::json,
-        peer::samples::{at, knowledge, meet, put},
+        peer::samples::{at, knowledge, meet, put, web},
         placement::PLACEMENT_VERSION,
         registry::{Key, kind},
         view::NodeFacts,
@@ -261,6 +265,15 @@ mod tests {
         assert_eq!(version_used_by_first([1, newest]), Some(1));
         let unknown = newest + 1;
         assert_eq!(version_used_by_first([unknown, unknown]), None);
+    }
+
+    #[test]
+    fn the_nodes_are_collected_again_after_any_change_of_the_registry() {
+        let (mut known, _) = knowledge(1, &[1, 2], at(0, 0));
+        placement_input(&mut known);
+        assert!(is_current(&known, &known.placing.eligible));
+        web(&mut known, "");
+        assert!(!is_current(&known, &known.placing.eligible));
     }
 
     #[test]

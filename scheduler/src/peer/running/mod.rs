@@ -69,7 +69,7 @@ pub(crate) struct Running {
     /// A cache of the slots that the plan gives to this node.
     owned: Vec<SlotKey>,
     /// The slots of the plan from which `owned` was taken.
-    owned_among: AllSlots,
+    owned_based_on: AllSlots,
     restarts: Restarts,
     hold_downs: HoldDowns,
     yields: Yields,
@@ -104,7 +104,7 @@ impl Running {
             specs: BTreeMap::new(),
             singletons: BTreeMap::new(),
             owned: Vec::new(),
-            owned_among: AllSlots::default(),
+            owned_based_on: AllSlots::default(),
             restarts: Restarts::default(),
             hold_downs: HoldDowns::new(hold_down),
             yields: Yields::new(hold_down),

@@ -84,10 +84,10 @@ impl Running {
     /// until their data has moved.
     pub(super) fn owners(&mut self, known: &Knowledge) -> BTreeMap<SlotKey, Option<NodeId>> {
         let (all, me) = (&known.placing.slots, Some(known.me()));
-        if !Arc::ptr_eq(&self.owned_among, all) {
+        if !Arc::ptr_eq(&self.owned_based_on, all) {
             let owned = all.iter().filter(|(_, owner)| **owner == me);
             self.owned = owned.map(|(slot, _)| *slot).collect();
-            self.owned_among = all.clone();
+            self.owned_based_on = all.clone();
         }
         let mut owners = BTreeMap::from_iter(self.owned.iter().map(|slot| (*slot, me)));
         let running = known.tasks.own.live().map(LocalTask::slot_key);

@@ -35,12 +35,12 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// When this node first saw one of these tasks run (monotonic). `None`: the task does not run.
+    /// When this node first saw a task of this report run (monotonic). `None`: the task does not run.
     pub(crate) fn running_since(&self, task: &TaskReport) -> Option<Duration> {
         (task.state == TaskState::Running).then(|| self.seen_running_at.of(task.id))
     }
 
-    /// Takes over the times of the tasks that were already in the report before.
+    /// Copies the times of the tasks that the previous report also had.
     fn keep_times_of(&mut self, before: &Self, now: Duration) {
         let known = BTreeMap::from_iter(before.tasks.iter().map(|task| (task.id, task)));
         let (mut heard, mut running) = (Vec::new(), Vec::new());
