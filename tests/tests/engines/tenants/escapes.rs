@@ -237,12 +237,15 @@ fn neighbours_stay_hidden(scene: &Scene<'_>, known: &str) {
         &scene.eve,
         &format!("{API}; for path in {paths}; do api GET $path; done"),
     );
+    // Random ids and times may contain the short texts, so these count only as whole words.
+    let mut words = seen.ok().split(|one: char| !one.is_ascii_alphanumeric());
     assert!(
-        !["bob", "blog--site_web", "blog--site_word", "8201", "SHOAL"]
-            .iter()
-            .any(|word| seen.ok().contains(word)),
+        !words.any(|word| ["bob", "8201"].contains(&word)),
         "{seen:?}"
     );
+    for text in ["blog--site_web", "blog--site_word", "SHOAL"] {
+        assert!(!seen.ok().contains(text), "{text} is in {seen:?}");
+    }
     let volumes = scene.by(
         &scene.eve,
         "shoal volume ls --format '{{.Name}} {{.Service}}'",
