@@ -171,9 +171,13 @@ fn planned(
     let (bytes, machines) = planned.largest();
     let needed = bytes as f64 * jobs as f64;
     let gib = |bytes: f64| bytes / f64::from(1 << 30);
+    let (runs, need, fewer) = match jobs {
+        1 => ("a run".to_owned(), "needs", ""),
+        _ => (format!("{jobs} runs"), "at the same time need", "--jobs, "),
+    };
     match available_memory() {
         Some(free) if needed > free as f64 * MEMORY_SHARE => Err(format!(
-            "plan {name}: {jobs} runs of {machines} machines at the same time need about {:.1} GiB of memory, but only {:.1} GiB are free: use fewer --jobs, machines or tasks",
+            "plan {name}: {runs} of {machines} machines {need} about {:.1} GiB of memory, but only {:.1} GiB are free: use fewer {fewer}machines or tasks",
             gib(needed),
             gib(free as f64),
         )),
@@ -212,7 +216,7 @@ fn sweep_one(plan: &Path, args: &SweepArgs) -> ExitCode {
     let out = out.unwrap_or_else(|| PathBuf::from("results").join(&name));
     let in_plan = PlanText::parse(&text)
         .ok()
-        .and_then(|(_, plan)| plan.sweep.seeds);
+        .and_then(|(mut text, _)| text.set(&args.settings).ok()?.sweep.seeds);
     let seeds = match &args.seeds {
         Some(Seeds(range)) => range.clone(),
         None => 0..in_plan.unwrap_or(SEEDS),

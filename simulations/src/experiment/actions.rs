@@ -1,7 +1,6 @@
 //! Applies the plan's deployments and faults to the simulated cluster.
 
 use rand::{Rng, RngExt};
-use serde_json::json;
 use shoal_scheduler::{
     order::{Order, WriteConcern},
     peer::Peer,
@@ -24,28 +23,18 @@ pub(super) struct ActiveFault<'a> {
 /// Orders a service of the plan.
 pub(super) fn deploy(world: &mut World, service: &ServicePlan, nodes: usize, watch: &mut Watch) {
     let expected = service.tasks(nodes);
-    let is_global = service
-        .replicas
-        .or(service.replicas_per_node.map(|_| 0))
-        .is_none();
-    let mode = match is_global {
-        true => json!({"Global": {}}),
-        false => json!({"Replicated": {"Replicas": expected}}),
-    };
-    let spec = json!({
-        "Name": service.name,
-        "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
-        "Mode": mode,
-    });
     watch.dissemination.ordered(world, &service.name, expected);
     watch.availability.ordered(&service.name, expected);
     if world.has_rival() {
         return world.deploy_on_rival(&service.name, expected);
     }
     let order = Order::CreateService {
-        spec_json: spec.to_string(),
+        spec_json: service.spec(nodes).to_string(),
     };
-    world.order_with(service.through - 1, order, WriteConcern::One);
+    // Like a user, try the next node if this one is off.
+    let mut candidates = (0..nodes).map(|step| (service.through - 1 + step) % nodes);
+    let through = candidates.find(|node| world.machines[*node].has_agent());
+    world.order_with(through.unwrap_or_default(), order, WriteConcern::One);
 }
 
 /// Switches a machine off or on, as the plan's trace of machines says.

@@ -1,6 +1,8 @@
 //! `[[faults]]` and `[[services]]` of a plan: what happens to the cluster, and when.
 
 use serde::Deserialize;
+use serde_json::json;
+use shoal_scheduler::spec::ServiceSpec;
 
 use super::{
     sections::{LatencyPlan, LossPlan},
@@ -29,6 +31,31 @@ pub struct ServicePlan {
 }
 
 impl ServicePlan {
+    /// The service's spec in Docker's format, for a cluster with this number of nodes.
+    pub(crate) fn spec(&self, nodes: usize) -> serde_json::Value {
+        let mode = match (self.replicas, self.replicas_per_node) {
+            (None, None) => json!({"Global": {}}),
+            _ => json!({"Replicated": {"Replicas": self.tasks(nodes)}}),
+        };
+        json!({
+            "Name": self.name,
+            "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
+            "Mode": mode,
+        })
+    }
+
+    /// Checks that the service is ordered within the run, and that the cluster accepts it.
+    pub(super) fn check_order(&self, nodes: usize, duration: Time) -> Result<(), String> {
+        if self.at.0 >= duration.0 {
+            return Err(
+                "at: the run ends before this deployment: make it earlier, or the duration longer"
+                    .to_owned(),
+            );
+        }
+        let spec = ServiceSpec::deserialize(self.spec(nodes)).map_err(|error| error.to_string())?;
+        spec.validate().map_err(|error| error.to_string())
+    }
+
     /// The number of the service's tasks in a cluster with this number of nodes.
     #[must_use]
     pub fn tasks(&self, nodes: usize) -> u64 {

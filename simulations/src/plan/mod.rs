@@ -193,6 +193,9 @@ impl Plan {
             if !(1..=self.cluster.nodes).contains(&service.through) {
                 return Err(wrong("through must be the number of a node"));
             }
+            service
+                .check_order(self.cluster.nodes, self.duration)
+                .map_err(|error| wrong(&error))?;
         }
         Ok(())
     }

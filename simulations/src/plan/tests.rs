@@ -225,3 +225,15 @@ fn a_plan_that_the_tests_with_real_agents_write_is_accepted() {
     assert_eq!(plan.services.len(), 1);
     assert!(plan.faults.len() > 10, "{text}");
 }
+
+#[test]
+fn a_service_that_would_never_run_is_refused() {
+    for settings in [
+        "name = 'A b/'",
+        "name = 'a'\nreplicas = 100001",
+        "name = 'a'\nat = '30 s'",
+    ] {
+        let error = refused(|text| format!("{text}[[services]]\n{settings}"));
+        assert!(error.contains("service \""), "{error}");
+    }
+}
