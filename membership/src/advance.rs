@@ -123,7 +123,10 @@ impl Membership {
         } else {
             self.drive_keeping_list(call)
         };
-        if let Some(error) = error {
+        // `finish_probe` leaves foca's probes incomplete on purpose.
+        if let Some(error) =
+            error.filter(|error| !matches!(error, foca::Error::IncompleteProbeCycle))
+        {
             tracing::debug!(%error, "foca could not handle one of its timers");
         }
     }

@@ -45,6 +45,8 @@ pub(crate) type Swim = Foca<Member, SwimCodec, ChaCha8Rng, foca::NoCustomBroadca
 pub(crate) struct Probe {
     pub(crate) target: NodeId,
     pub(crate) answered: bool,
+    /// The incarnation of the target that was probed.
+    pub(crate) incarnation: u64,
 }
 
 /// The membership of a cluster, as one node takes part in it.
@@ -72,6 +74,8 @@ pub struct Membership {
     pub(crate) health: Health,
     pub(crate) standstills: Standstills,
     pub(crate) probe: Option<Probe>,
+    /// The number of the last probe. foca counts its probes in the same way, but doesn't expose the number.
+    pub(crate) probe_number: foca::ProbeNumber,
     pub(crate) outputs: Outputs,
     /// While no member is alive, this node announces itself to dead members. This is the index of the next one.
     pub(crate) sought: usize,
@@ -116,6 +120,7 @@ impl Membership {
             health: Health::default(),
             standstills: Standstills::default(),
             probe: None,
+            probe_number: 0,
             outputs,
             sought: 0,
             unsure: false,
@@ -346,7 +351,9 @@ impl Membership {
                 self.probe = Some(Probe {
                     target: probed_id.id,
                     answered: false,
+                    incarnation: probed_id.incarnation,
                 });
+                self.probe_number = self.probe_number.wrapping_add(1);
             }
             _ => {}
         }
@@ -378,7 +385,7 @@ impl Membership {
         self.foca = Foca::new(self.me.clone(), self.config.to_foca(), rng, SwimCodec);
         self.timers.drop_foca();
         self.suspicions = Suspicions::default();
-        self.probe = None;
+        (self.probe, self.probe_number) = (None, 0);
         let me = self.me.id;
         let others = list.into_iter().filter(|entry| entry.id().id != me);
         self.drive(|foca, effects| foca.apply_many(others, false, effects));

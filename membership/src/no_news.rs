@@ -1,8 +1,8 @@
 //! Handles messages that contain no news, without foca if possible.
 //!
 //! For each member that a message names, foca searches its whole list. With 10,000 members, an idle node would spend
-//! most of its processor time on that. So this node drops gossip without news, and answers a probe without news itself.
-//! The other nodes see no difference: the answer has the same bytes as foca's.
+//! most of its processor time on that. So if there is no news, this node drops gossip, and handles probes and their
+//! answers itself. The other nodes see no difference: an answer has the same bytes as foca's.
 
 use foca::{Codec, Header, Message, State};
 
@@ -56,6 +56,7 @@ impl Membership {
         let number = match header.message {
             Message::Gossip | Message::Feed => return true,
             Message::Ping(number) => number,
+            Message::Ack(number) => return self.finish_probe(header, number),
             _ => return false,
         };
         let has_news_to_send = self.foca.updates_backlog() > 0;
@@ -76,6 +77,19 @@ impl Membership {
         };
         self.outputs.send(&header.src, swim(&ack));
         true
+    }
+
+    /// Ends the current probe if this is its answer. Returns whether it was.
+    ///
+    /// foca gets neither the answer nor the probe's timeout. When it starts the next probe, it drops the unfinished
+    /// one without suspecting the target, and returns `IncompleteProbeCycle`.
+    fn finish_probe(&mut self, answer: &Header<Member>, number: foca::ProbeNumber) -> bool {
+        let sender = &answer.src;
+        let is_expected = number == self.probe_number && answer.dst == self.me;
+        let probe = self.probe.take_if(|probe| {
+            is_expected && (probe.target, probe.incarnation) == (sender.id, sender.incarnation)
+        });
+        probe.is_some() && self.timers.take_probe_timeout(sender.id).is_some()
     }
 
     /// If foca has only answered a probe, reads this node's refutation counter from the answer.

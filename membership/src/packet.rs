@@ -283,7 +283,7 @@ pub(crate) fn swim_message(
     updates: &[foca::Member<Member>],
 ) -> Result<Vec<u8>, PacketError> {
     let malformed = |error: SwimCodecError| PacketError::MalformedSwim(error.to_string());
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(128);
     SwimCodec
         .encode_header(header, &mut bytes)
         .map_err(malformed)?;

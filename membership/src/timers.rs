@@ -3,11 +3,7 @@
 //! Timers fire in the order of their due times. If several are due at the same time, foca's fire first, in the order
 //! that foca requires. Equal timers fire in the order in which they were set.
 
-use std::{
-    cmp::{Ordering, Reverse},
-    collections::BinaryHeap,
-    time::Duration,
-};
+use std::{cmp::Ordering, time::Duration};
 
 use crate::{Member, NodeId};
 
@@ -65,7 +61,8 @@ impl PartialOrd for Entry {
 /// The queue of timers. It stays short: foca has a handful, and each suspicion has one.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    heap: BinaryHeap<Reverse<Entry>>,
+    /// Sorted so that the next timer is the last.
+    entries: Vec<Entry>,
     sequence: u64,
     /// While there is no news: foca's timer for the next round of gossip, and the time of the last round.
     resting: Option<(foca::Timer<Member>, Duration)>,
@@ -77,15 +74,18 @@ impl Timers {
     pub(crate) fn set(&mut self, due: Duration, event: Event) {
         self.sequence += 1;
         let sequence = self.sequence;
-        self.heap.push(Reverse(Entry {
+        let entry = Entry {
             due,
             event,
             sequence,
-        }));
+        };
+        // Most new timers are due soon, so the search starts at the end.
+        let later = self.entries.iter().rposition(|other| *other > entry);
+        self.entries.insert(later.map_or(0, |at| at + 1), entry);
     }
 
     pub(crate) fn next_due(&self) -> Option<Duration> {
-        self.heap.peek().map(|Reverse(entry)| entry.due)
+        self.entries.last().map(|entry| entry.due)
     }
 
     /// Takes the first timer that is due at `now`.
@@ -93,7 +93,7 @@ impl Timers {
         if self.next_due()? > now {
             return None;
         }
-        self.heap.pop().map(|Reverse(entry)| entry.event)
+        self.entries.pop().map(|entry| entry.event)
     }
 
     /// Suspends foca's rounds of gossip until there is news. The next round then fires at a time at which it would have
@@ -135,24 +135,20 @@ impl Timers {
 
     /// Removes the timer at which the probe of this member would time out, and returns it.
     pub(crate) fn take_probe_timeout(&mut self, target: NodeId) -> Option<foca::Timer<Member>> {
-        let mut taken = None;
-        self.heap.retain(|Reverse(entry)| match &entry.event {
-            Event::Foca(timer @ foca::Timer::SendIndirectProbe { probed_id, .. })
-                if probed_id.id == target && taken.is_none() =>
-            {
-                taken = Some(timer.clone());
-                false
-            }
-            _ => true,
-        });
-        taken
+        let at = self.entries.iter().rposition(|entry| {
+            matches!(&entry.event, Event::Foca(foca::Timer::SendIndirectProbe { probed_id, .. }) if probed_id.id == target)
+        })?;
+        match self.entries.remove(at).event {
+            Event::Foca(timer) => Some(timer),
+            _ => None,
+        }
     }
 
     /// Drops foca's timers, which belong to an instance of foca that was replaced.
     pub(crate) fn drop_foca(&mut self) {
         self.resting = None;
-        self.heap
-            .retain(|Reverse(entry)| !matches!(entry.event, Event::Foca(_)));
+        self.entries
+            .retain(|entry| !matches!(entry.event, Event::Foca(_)));
     }
 
     /// Postpones all overdue timers by the same time, so that the first is due now and the others keep their distances.
@@ -162,16 +158,10 @@ impl Timers {
             return;
         };
         let lateness = now - first;
-        let entries = std::mem::take(&mut self.heap);
-        self.heap = entries
-            .into_iter()
-            .map(|Reverse(mut entry)| {
-                if entry.due < now {
-                    entry.due += lateness;
-                }
-                Reverse(entry)
-            })
-            .collect();
+        for entry in self.entries.iter_mut().filter(|entry| entry.due < now) {
+            entry.due += lateness;
+        }
+        self.entries.sort_by(|one, other| other.cmp(one));
     }
 }
 
