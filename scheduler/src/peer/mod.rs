@@ -22,9 +22,9 @@
 //! arguments, so each part can be read and tested without a [`Peer`]. A function that needs only one or two pieces of
 //! the knowledge takes these instead, for example the desired state and the clock.
 //!
-//! Five files connect the parts, as `impl Peer`: this one, `intake.rs` (processes new writes and records),
-//! `exchange.rs` (questions, answers and rumours), `reading.rs` (methods for the drivers) and `snapshot.rs` (a prepared
-//! initial state).
+//! Six files connect the parts, as `impl Peer`: this one, `settling.rs` (lets the parts react to an input), `intake.rs`
+//! (processes new writes and records), `exchange.rs` (questions, answers and rumours), `reading.rs` (methods for the
+//! drivers) and `snapshot.rs` (a prepared initial state).
 
 mod config;
 mod effect;
@@ -43,6 +43,7 @@ mod replication;
 mod running;
 #[cfg(test)]
 mod samples;
+mod settling;
 mod snapshot;
 mod viewing;
 
@@ -91,6 +92,8 @@ pub struct Peer {
     leases: Leases,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
+    /// Until when only the membership protocol has work (monotonic). `None`: the node is not idle. See `settling.rs`.
+    idle_until: Option<Duration>,
 }
 
 impl Peer {
@@ -133,6 +136,7 @@ impl Peer {
             },
             leases,
             view_based_on: None,
+            idle_until: None,
         }
     }
 
@@ -171,14 +175,21 @@ impl Peer {
     pub fn handle(&mut self, input: Input, now: Now) {
         // While the agent or the machine stood still, other nodes may have got this node's leases.
         let passed = now.boot.saturating_sub(self.known.clock.now.boot);
-        self.known.leased.must_ask |= passed >= STANDSTILL;
+        let stood_still = passed >= STANDSTILL;
+        if stood_still {
+            self.known.leased.must_ask = true;
+        }
         self.known.clock.now = Now {
             monotonic: self.known.clock.now.monotonic.max(now.monotonic),
             wall: now.wall,
             boot: self.known.clock.now.boot.max(now.boot),
         };
+        let is_routine = matches!(input, Input::Tick | Input::Datagram { .. }) && !stood_still;
         self.take(input);
-        self.settle();
+        match is_routine {
+            true => self.settle_unless_idle(),
+            false => self.settle(),
+        }
     }
 
     fn take(&mut self, input: Input) {
@@ -254,70 +265,13 @@ impl Peer {
         self.members.tokens.mark_stale();
     }
 
-    /// Lets each part react to the changes. A part with nothing to do returns at once.
-    fn settle(&mut self) {
-        let now = self.known.clock.now.monotonic;
-        if self.known.nodes.presence_due.is_some_and(|at| at <= now) {
-            self.known.nodes.presence.time_has_come();
-            self.sync.members_changed(now);
-        }
-        swim::poll_membership(
-            &mut self.known,
-            &mut self.out,
-            &mut self.sync,
-            &mut self.calls,
-        );
-        if self.known.poll_apart() {
-            self.out.publisher.apart_changed();
-        }
-        self.give_up_calls();
-        self.poll_return();
-        self.waiting_writes.poll(&self.known, &mut self.out);
-        self.out
-            .poll_orders(&mut self.known, &mut self.members.tokens);
-        self.known.note_settling();
-        self.known.note_company();
-        self.known.poll_partitions();
-        placing::poll_placing(&mut self.known, &mut self.out);
-        self.sealing.poll(&self.known, &mut self.out);
-        self.leases.before_stopping(&mut self.known, &mut self.out);
-        stopping::poll_stopping(&mut self.known, &mut self.out);
-        self.running.poll(&mut self.known, &mut self.out);
-        self.running.poll_singletons(&mut self.known, &mut self.out);
-        self.leases
-            .poll(&mut self.known, &mut self.out, &mut self.calls);
-        self.out.poll_publishing(&mut self.known);
-        self.out.flush_rumours(&self.known.nodes);
-        self.sync
-            .poll(&mut self.known, &mut self.out, &mut self.calls);
-        self.purging.poll(&self.known, &mut self.out);
-        self.endorsing
-            .poll(&self.known.desired, &self.known.clock, &mut self.out);
-        self.members.evicting.poll(&self.known, &mut self.out);
-        self.members
-            .tokens
-            .poll(&self.known.desired, &self.known.clock, &mut self.out);
-        self.out
-            .poll_orders(&mut self.known, &mut self.members.tokens);
-        self.pump_disk();
-        // The parts above may have caused further SWIM packets. Send them now, not after the next input.
-        swim::poll_membership(
-            &mut self.known,
-            &mut self.out,
-            &mut self.sync,
-            &mut self.calls,
-        );
-        self.give_up_unsent_calls();
-        self.known.nodes.presence_due = self.known.nodes.presence.deadline(now);
-        self.known.note_knowing();
-    }
-
     /// Checks whether the cluster would accept these orders, one after another, and returns their warnings. Writes
     /// nothing.
     ///
     /// # Errors
     /// The number of the first order that would be refused, counted from 0, and the reason.
     pub fn dry_run(&mut self, orders: Vec<Order>) -> Result<Vec<String>, (usize, OrderError)> {
+        self.idle_until = None;
         dry_run::run(&mut self.known, &mut self.out, orders)
     }
 

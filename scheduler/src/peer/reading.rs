@@ -207,11 +207,15 @@ impl Peer {
     /// When to send the next [`Input::Tick`](super::Input::Tick) if there is no other input (monotonic).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Duration> {
+        if let Some(until) = self.idle_until {
+            let membership = self.known.nodes.membership.next_deadline();
+            return Some(membership.map_or(until, |at| at.min(until)));
+        }
         self.deadlines().into_iter().filter_map(|(_, at)| at).min()
     }
 
     /// When each part next has something to do (monotonic). [`Self::next_deadline`] uses the times. The names are for
-    /// debugging.
+    /// debugging. The membership protocol must be the first.
     #[must_use]
     pub fn deadlines(&self) -> [(&'static str, Option<Duration>); 20] {
         [

@@ -41,13 +41,13 @@ pub(crate) fn datagram(
     }
 }
 
-/// Handles the outputs of the membership protocol.
+/// Handles the outputs of the membership protocol. Returns whether any of them was more than a packet to send.
 pub(crate) fn poll_membership(
     known: &mut Knowledge,
     out: &mut Outbox,
     sync: &mut Sync,
     calls: &mut Calls,
-) {
+) -> bool {
     let is_due = known
         .nodes
         .membership
@@ -58,7 +58,9 @@ pub(crate) fn poll_membership(
     }
     announce_to_missing(known, out);
     let heartbeat = known.nodes.heartbeat(&known.desired);
+    let mut has_news = false;
     while let Some(output) = known.nodes.membership.poll() {
+        has_news |= !matches!(output, Output::Send { .. });
         match output {
             Output::Send {
                 to,
@@ -67,6 +69,7 @@ pub(crate) fn poll_membership(
             } => {
                 if !known.nodes.presence.has_addresses(&to) {
                     keep_addresses(&mut known.nodes, out, to, addresses);
+                    has_news = true;
                 }
                 let bytes = seal_datagram(heartbeat, &packet);
                 out.effects.push_back(Effect::Datagram { to, bytes });
@@ -95,6 +98,7 @@ pub(crate) fn poll_membership(
             }
         }
     }
+    has_news
 }
 
 fn member_up(

@@ -138,9 +138,14 @@ impl Purging {
         false
     }
 
+    /// Whether this node has a tombstone that another node may still lack.
+    pub(crate) fn awaits_agreement(&self) -> bool {
+        self.held_by_all.len() < self.known_since.len()
+    }
+
     /// If all nodes on the roster have the same root digest as this node, they hold all of its tombstones. Notes this.
     fn note_agreement(&mut self, desired: &Desired) {
-        if self.held_by_all.len() >= self.known_since.len() {
+        if !self.awaits_agreement() {
             return;
         }
         let roster: BTreeSet<NodeId> = desired.catalog.roster().keys().copied().collect();

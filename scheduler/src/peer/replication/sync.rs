@@ -112,6 +112,11 @@ impl Sync {
         self.under_way.len()
     }
 
+    /// Whether no packet has shown a different state, or has come from a node that counts as dead.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.unequal.is_empty() && !self.may_hold_absent
+    }
+
     pub(crate) fn deadline(&self) -> Option<Duration> {
         self.unequal
             .values()
