@@ -41,8 +41,9 @@ pub struct Links {
     cut: BTreeSet<(usize, usize)>,
     /// By machine: the time until which its packets wait, in both directions.
     stalled: BTreeMap<usize, Duration>,
-    /// The state of each link that was used, by sender and receiver.
-    states: Vec<FxHashMap<usize, State>>,
+    /// The state of each link that was used, by the lower and the higher number of its machines. Both directions are
+    /// kept together, so that an answer finds its state in the processor's cache.
+    states: Vec<FxHashMap<usize, [State; 2]>>,
     /// The acknowledgements that each machine owes to others.
     owed: Vec<Debts>,
 }
@@ -53,7 +54,7 @@ struct State {
     rng: SplitMix64,
     is_bad: bool,
     /// The time until which earlier packets keep the link busy.
-    busy_until: Duration,
+    busy_until_ns: u64,
 }
 
 /// How long the two copies of a datagram take to arrive. A copy that was lost or never made is `None`.
@@ -206,11 +207,16 @@ impl Links {
 
     fn way(&mut self, from: usize, to: usize) -> (&Link, &mut State) {
         let seed = self.seed;
-        let state = self.states[from].entry(to).or_insert_with(|| State {
+        let unused = |from, to| State {
             rng: SplitMix64::seed_from_u64(streams::link(seed, from, to)),
             is_bad: false,
-            busy_until: Duration::ZERO,
-        });
+            busy_until_ns: 0,
+        };
+        let (low, high) = (from.min(to), from.max(to));
+        let both = self.states[low]
+            .entry(high)
+            .or_insert_with(|| [unused(low, high), unused(high, low)]);
+        let state = &mut both[usize::from(from > to)];
         let link = match self.special.is_empty() {
             true => &self.link,
             false => self.special.get(&(from, to)).unwrap_or(&self.link),
@@ -221,7 +227,7 @@ impl Links {
 
 impl State {
     fn waits(&self, now: Duration) -> Duration {
-        self.busy_until.saturating_sub(now)
+        Duration::from_nanos(self.busy_until_ns).saturating_sub(now)
     }
 
     /// Queues this many bytes. Returns the time until they are sent.
@@ -231,9 +237,9 @@ impl State {
         };
         let bits = bytes as u128 * 8;
         let nanos = bits * 1_000_000_000 / u128::from(bandwidth.max(1));
-        let takes = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        self.busy_until = self.busy_until.max(now).saturating_add(takes);
-        self.busy_until - now
+        let until = u128::from(self.busy_until_ns).max(now.as_nanos()) + nanos;
+        self.busy_until_ns = u64::try_from(until).unwrap_or(u64::MAX);
+        self.waits(now)
     }
 }
 
