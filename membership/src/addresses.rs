@@ -5,8 +5,9 @@
 //! are equal on every node.
 
 use std::{
+    cmp::Ordering,
     fmt,
-    net::{SocketAddr, SocketAddrV6},
+    net::{SocketAddr, SocketAddrV4, SocketAddrV6},
     sync::Arc,
 };
 
@@ -17,19 +18,25 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 
 /// The maximum number of addresses of a node.
 pub const ADDRESSES_MAX: usize = 4;
 
-/// At most four socket addresses, in the order in which peers try them. This type has the size of a pointer, since foca
+/// At most four socket addresses, in the order in which peers try them. This type has at most 16 bytes, since foca
 /// holds a value for each member.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<SocketAddr>", into = "Vec<SocketAddr>")]
-pub struct Addresses(Option<Arc<List>>);
+pub struct Addresses(List);
 
-/// Stores a single address inline, which saves allocations when a packet is decoded.
-type List = SmallVec<[SocketAddr; 1]>;
+/// Each list has exactly one form, so that equal lists compare as equal.
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
+enum List {
+    #[default]
+    Empty,
+    /// A common case. It needs no allocation when a packet is decoded.
+    OneIpv4(SocketAddrV4),
+    Other(Arc<Vec<SocketAddr>>),
+}
 
 /// More addresses than a node may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,25 +49,22 @@ impl Addresses {
     /// # Errors
     /// If there are more than four.
     pub fn new(addresses: &[SocketAddr]) -> Result<Self, TooManyAddresses> {
-        match addresses.len() {
-            0 => Ok(Self::default()),
-            1..=ADDRESSES_MAX => {
-                let addresses = addresses.iter().copied().map(plain).collect();
-                Ok(Self(Some(Arc::new(addresses))))
-            }
-            more => Err(TooManyAddresses(more)),
-        }
+        Ok(Self(match addresses {
+            [] => List::Empty,
+            [SocketAddr::V4(address)] => List::OneIpv4(*address),
+            more if more.len() > ADDRESSES_MAX => return Err(TooManyAddresses(more.len())),
+            other => List::Other(Arc::new(other.iter().copied().map(plain).collect())),
+        }))
     }
 
     /// The same addresses, but with `address` first, for example because a connection to it worked. If there are then
     /// five, the last one is dropped.
     #[must_use]
     pub fn led_by(&self, address: SocketAddr) -> Self {
-        let rest = self.as_slice().iter().filter(|known| **known != address);
-        let all: Vec<_> = std::iter::once(&address)
+        let rest = self.iter().filter(|known| *known != address);
+        let all: Vec<_> = std::iter::once(address)
             .chain(rest)
             .take(ADDRESSES_MAX)
-            .copied()
             .collect();
         Self::new(&all).unwrap_or_default()
     }
@@ -68,13 +72,36 @@ impl Addresses {
     /// Whether there is no address.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.0.is_none()
+        matches!(self.0, List::Empty)
     }
 
     /// The addresses, best first.
+    pub fn iter(&self) -> impl Iterator<Item = SocketAddr> + '_ {
+        let (one, others) = match &self.0 {
+            List::Empty => (None, &[][..]),
+            List::OneIpv4(address) => (Some(SocketAddr::V4(*address)), &[][..]),
+            List::Other(addresses) => (None, &addresses[..]),
+        };
+        one.into_iter().chain(others.iter().copied())
+    }
+
+    /// A copy of the addresses, best first.
     #[must_use]
-    pub fn as_slice(&self) -> &[SocketAddr] {
-        self.0.as_deref().map_or(&[], List::as_slice)
+    pub fn to_vec(&self) -> Vec<SocketAddr> {
+        self.iter().collect()
+    }
+}
+
+/// The order decides between two claims about a node, so it must be the same in all versions.
+impl Ord for Addresses {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.iter().cmp(other.iter())
+    }
+}
+
+impl PartialOrd for Addresses {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -88,7 +115,7 @@ fn plain(address: SocketAddr) -> SocketAddr {
 
 impl From<SocketAddr> for Addresses {
     fn from(address: SocketAddr) -> Self {
-        Self(Some(Arc::new([plain(address)].into())))
+        Self::new(&[address]).unwrap_or_default()
     }
 }
 
@@ -102,23 +129,21 @@ impl TryFrom<Vec<SocketAddr>> for Addresses {
 
 impl From<Addresses> for Vec<SocketAddr> {
     fn from(addresses: Addresses) -> Self {
-        addresses.as_slice().to_vec()
+        addresses.to_vec()
     }
 }
 
 impl fmt::Debug for Addresses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.as_slice()).finish()
+        f.debug_list().entries(self.iter()).finish()
     }
 }
 
 impl Encode for Addresses {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         // At most ADDRESSES_MAX, so the count fits a byte.
-        (self.as_slice().len() as u8).encode(encoder)?;
-        self.as_slice()
-            .iter()
-            .try_for_each(|address| address.encode(encoder))
+        (self.iter().count() as u8).encode(encoder)?;
+        self.iter().try_for_each(|address| address.encode(encoder))
     }
 }
 
@@ -158,7 +183,7 @@ mod tests {
     fn four_fit_and_five_do_not() {
         let four: Vec<_> = (1..=4).map(address).collect();
         let addresses = Addresses::new(&four).unwrap();
-        assert_eq!(addresses.as_slice(), four);
+        assert_eq!(addresses.to_vec(), four);
         assert_eq!(decode::<Addresses>(&encode(&addresses)).unwrap(), addresses);
 
         let five: Vec<_> = (1..=5).map(address).collect();
@@ -169,15 +194,17 @@ mod tests {
     #[test]
     fn an_address_that_worked_moves_to_the_front_and_a_fifth_is_dropped() {
         let four = Addresses::new(&[1, 2, 3, 4].map(address)).unwrap();
-        assert_eq!(
-            four.led_by(address(3)).as_slice(),
-            [3, 1, 2, 4].map(address)
-        );
-        assert_eq!(
-            four.led_by(address(9)).as_slice(),
-            [9, 1, 2, 3].map(address)
-        );
+        assert_eq!(four.led_by(address(3)).to_vec(), [3, 1, 2, 4].map(address));
+        assert_eq!(four.led_by(address(9)).to_vec(), [9, 1, 2, 3].map(address));
         assert_eq!(Addresses::default().led_by(address(9)), address(9).into());
+    }
+
+    #[test]
+    fn lists_are_ordered_by_their_addresses_whatever_their_length() {
+        let ports: [&[u16]; 4] = [&[], &[1], &[1, 9], &[2]];
+        let lists = ports.map(|ports| Vec::from_iter(ports.iter().copied().map(address)));
+        let lists = lists.map(|list| Addresses::new(&list).unwrap());
+        assert!(lists.is_sorted_by(|one, next| one < next));
     }
 
     #[test]

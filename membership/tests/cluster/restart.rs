@@ -82,7 +82,7 @@ fn an_incarnation_is_persisted_before_it_is_sent() {
     membership.change_addresses(vec![address], now).unwrap();
     let outputs: Vec<_> = std::iter::from_fn(|| membership.poll()).collect();
     assert_eq!(outputs[0], Output::PersistIncarnation(2));
-    assert!(matches!(&outputs[1], Output::Renewed(me) if me.addresses.as_slice() == [address]));
+    assert!(matches!(&outputs[1], Output::Renewed(me) if me.addresses.to_vec() == [address]));
     assert!(
         outputs
             .iter()
@@ -100,7 +100,7 @@ fn every_node_learns_changed_addresses_without_a_death() {
     cluster.run(seconds(10));
     for node in [0, 2, 3, 4] {
         let (member, liveness) = cluster.nodes[node].membership.member(id(1)).unwrap();
-        assert_eq!(member.addresses.as_slice(), [address]);
+        assert_eq!(member.addresses.to_vec(), [address]);
         assert_eq!(liveness, Liveness::Alive);
     }
     assert_eq!(cluster.downs().count(), 0);

@@ -139,7 +139,7 @@ mod tests {
 
     fn in_order_as_text(candidates: &Candidates) -> Vec<String> {
         let addresses = in_order(candidates, 7900, true);
-        let addresses = addresses.as_slice().iter();
+        let addresses = addresses.iter();
         addresses.map(|address| address.ip().to_string()).collect()
     }
 
@@ -249,9 +249,8 @@ mod tests {
         );
         assert!(
             in_order(&candidates, 7900, false)
-                .as_slice()
                 .iter()
-                .all(SocketAddr::is_ipv4)
+                .all(|address| address.is_ipv4())
         );
     }
 }

@@ -180,7 +180,7 @@ impl Watcher {
             // A machine that loses its network keeps its last addresses: it probably gets the same ones again.
             return;
         }
-        if !before.as_slice().is_empty() {
+        if !before.is_empty() {
             tracing::info!(addresses = ?found, before = ?before, "the addresses of this machine have changed");
         }
         self.published.send_replace(found);
@@ -223,8 +223,5 @@ fn addresses(inputs: &AddressInputs, interfaces: Interfaces) -> Addresses {
 
 /// Whether there is no address, or only loopback addresses.
 fn is_nowhere(addresses: &Addresses) -> bool {
-    addresses
-        .as_slice()
-        .iter()
-        .all(|address| address.ip().is_loopback())
+    addresses.iter().all(|address| address.ip().is_loopback())
 }

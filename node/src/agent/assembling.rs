@@ -117,7 +117,7 @@ impl Start {
         let known = self.identity.cluster.as_ref();
         let members = KnownMembers::of(known.map_or(&[], |known| &known.members));
         for (node, addresses) in &members.addresses {
-            endpoint.set_addresses(*node, addresses.as_slice().to_vec());
+            endpoint.set_addresses(*node, addresses.to_vec());
         }
         members
     }

@@ -48,10 +48,7 @@ pub(super) fn make_token(
     members: impl Iterator<Item = (NodeId, Addresses)>,
 ) -> io::Result<JoinToken> {
     let members: Vec<_> = members.take(PINS_MAX).collect();
-    let addresses = members
-        .iter()
-        .flat_map(|(_, addresses)| addresses.as_slice())
-        .copied();
+    let addresses = members.iter().flat_map(|(_, addresses)| addresses.iter());
     Ok(JoinToken {
         cluster,
         id: entropy::bytes()?,

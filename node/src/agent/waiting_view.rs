@@ -20,7 +20,7 @@ impl Start {
             version: 0,
             status: NodeStatus::Unknown,
             has_left: false,
-            addresses: addresses.as_slice().to_vec(),
+            addresses: addresses.to_vec(),
             apart_from: Default::default(),
             facts: facts.clone(),
             port_troubles: Vec::new(),

@@ -59,7 +59,7 @@ pub(super) fn node_view(known: &Knowledge, id: &NodeId, node: &Node) -> NodeView
         version: node.version,
         status: known.nodes.status_of(&known.clock, id),
         has_left: known.nodes.has_left(&known.clock, id),
-        addresses: known.nodes.addresses_of(id).as_slice().to_vec(),
+        addresses: known.nodes.addresses_of(id).to_vec(),
         apart_from: BTreeSet::new(),
         facts,
         port_troubles,

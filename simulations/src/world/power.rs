@@ -189,7 +189,7 @@ impl World {
             is_cut: self.links.is_cut(from, to) || self.links.is_cut(to, from),
             can_dial: !receiver.is_behind_nat
                 && believed.is_some_and(|addresses| {
-                    self.reach.old_addresses_lead || addresses.as_slice().contains(&address)
+                    self.reach.old_addresses_lead || addresses.iter().any(|one| one == address)
                 }),
         };
         self.reach.connect(way, self.now)

@@ -77,8 +77,7 @@ impl Owner {
             Effect::Vouch { to, bytes } => self.vouch(to, bytes),
             Effect::Judged { ticket, verdict } => self.answer_refused_node(ticket, verdict),
             Effect::Addresses { node, addresses } => {
-                self.endpoint
-                    .set_addresses(node, addresses.as_slice().to_vec());
+                self.endpoint.set_addresses(node, addresses.to_vec());
                 self.members.addresses.insert(node, addresses);
                 self.members.is_changed = true;
             }

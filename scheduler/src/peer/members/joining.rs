@@ -20,7 +20,7 @@ impl Outbox {
             .living_members()
             .chain(silent)
             .map(|node| (node, nodes.presence.addresses(&node)))
-            .filter(|(_, addresses)| !addresses.as_slice().is_empty());
+            .filter(|(_, addresses)| !addresses.is_empty());
         let members = std::iter::once(this_node)
             .chain(others)
             .take(MEMBERS_MAX)

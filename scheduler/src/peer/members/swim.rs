@@ -229,7 +229,7 @@ pub(crate) fn keep_addresses(
     node: NodeId,
     addresses: Addresses,
 ) {
-    let is_worth_knowing = node != nodes.me() && !addresses.as_slice().is_empty();
+    let is_worth_knowing = node != nodes.me() && !addresses.is_empty();
     if is_worth_knowing && nodes.presence.keep_addresses(node, addresses.clone()) {
         out.effects.push_back(Effect::Addresses { node, addresses });
     }

@@ -123,11 +123,7 @@ pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::N
             .desired
             .name_for_constraints(id, &node.facts.hostname)
             .to_owned(),
-        addresses: addresses
-            .as_slice()
-            .iter()
-            .map(|address| address.ip())
-            .collect(),
+        addresses: addresses.iter().map(|address| address.ip()).collect(),
         labels,
         facts: node.facts.clone(),
         availability: node.spec.availability,

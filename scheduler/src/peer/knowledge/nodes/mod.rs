@@ -200,7 +200,7 @@ impl Nodes {
                 .catalog
                 .name_of(&node)
                 .unwrap_or("a node without a name");
-            match self.addresses_of(&node).as_slice().first() {
+            match self.addresses_of(&node).iter().next() {
                 Some(address) => format!("{name} ({})", address.ip()),
                 None => name.to_owned(),
             }

@@ -264,6 +264,6 @@ impl Presence {
 impl NodePresence {
     /// Whether the node is not alive, but has a known address.
     fn is_missing(&self) -> bool {
-        !self.is_alive && !self.addresses.as_slice().is_empty()
+        !self.is_alive && !self.addresses.is_empty()
     }
 }
