@@ -159,6 +159,50 @@ mod tests {
         }
     }
 
+    /// Lets time pass until node 1 probes node 2, and answers with the probe's number plus `offset`. Returns whether
+    /// node 1 has suspected node 2 before that.
+    fn answer_next_probe(node: &mut Membership, offset: u8) -> bool {
+        let mut now = Now::default();
+        let number = loop {
+            match node.poll() {
+                None => {
+                    now.monotonic = node.next_deadline().unwrap();
+                    node.advance(now);
+                }
+                Some(Output::Suspect(_)) => return true,
+                Some(Output::Send { packet, .. }) => {
+                    if let Message::Ping(number) =
+                        SwimCodec.decode_header(&packet[1..]).unwrap().message
+                    {
+                        break number;
+                    }
+                }
+                Some(_) => {}
+            }
+        };
+        assert_eq!(node.probe_number, number, "foca counts in the same way");
+        let header = Header {
+            src: member(2),
+            src_incarnation: 0,
+            dst: member(1),
+            message: Message::Ack(number.wrapping_add(offset)),
+        };
+        let ack = swim(&swim_message(&header, &[]).unwrap());
+        node.handle_packet(member(2).id, &ack, now).unwrap();
+        false
+    }
+
+    /// This also fails if a new version of foca treats an unfinished probe differently.
+    #[test]
+    fn only_the_answer_to_the_current_probe_prevents_a_suspicion() {
+        let mut node = node();
+        for _ in 0..300 {
+            assert!(!answer_next_probe(&mut node, 0));
+        }
+        assert!(!answer_next_probe(&mut node, 1));
+        assert!(answer_next_probe(&mut node, 0));
+    }
+
     #[test]
     fn a_refutation_of_the_sender_is_passed_on() {
         let mut node = node();

@@ -3,7 +3,7 @@
 //! Simulated nodes start from copies of one map with all nodes. If each removed itself, it would get its own copy of the
 //! tree's root, and lookups would miss the processor's cache. So `remove` only hides an entry. The next change deletes it.
 
-use std::ops::RangeBounds;
+use std::{ops::RangeBounds, sync::Arc};
 
 use imbl::OrdMap;
 
@@ -12,7 +12,8 @@ use crate::NodeId;
 /// Values by node id. Copies share their memory.
 #[derive(Clone, Debug)]
 pub struct Others<V> {
-    map: OrdMap<NodeId, V>,
+    /// The values are outside of the tree, so that a search reads less memory.
+    map: OrdMap<NodeId, Arc<V>>,
     /// A key of the map that counts as removed.
     hidden: Option<NodeId>,
 }
@@ -30,7 +31,8 @@ impl<V: Clone> Others<V> {
     /// The value of a node.
     #[must_use]
     pub fn get(&self, node: &NodeId) -> Option<&V> {
-        self.map.get(node).filter(|_| self.hidden != Some(*node))
+        let value = self.map.get(node).filter(|_| self.hidden != Some(*node));
+        value.map(Arc::as_ref)
     }
 
     /// The nodes in this range with their values, in the order of their ids.
@@ -38,6 +40,7 @@ impl<V: Clone> Others<V> {
         self.map
             .range(ids)
             .filter(|(node, _)| self.hidden != Some(**node))
+            .map(|(node, value)| (node, value.as_ref()))
     }
 
     /// All nodes with their values, in the order of their ids.
@@ -45,6 +48,7 @@ impl<V: Clone> Others<V> {
         self.map
             .iter()
             .filter(|(node, _)| self.hidden != Some(**node))
+            .map(|(node, value)| (node, value.as_ref()))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -53,13 +57,30 @@ impl<V: Clone> Others<V> {
 
     /// Removes a node and returns its value.
     pub fn remove(&mut self, node: &NodeId) -> Option<V> {
-        let value = self.edit().get(node)?.clone();
+        let value = V::clone(self.edit().get(node)?);
         self.hidden = Some(*node);
         Some(value)
     }
 
-    /// The map, for other changes.
-    pub fn edit(&mut self) -> &mut OrdMap<NodeId, V> {
+    /// Sets the value of a node.
+    pub fn insert(&mut self, node: NodeId, value: V) {
+        self.edit().insert(node, Arc::new(value));
+    }
+
+    /// The value of a node, to change it.
+    pub fn get_mut(&mut self, node: &NodeId) -> Option<&mut V> {
+        self.edit().get_mut(node).map(Arc::make_mut)
+    }
+
+    /// The value of a node, to change it. A new node gets the default value.
+    pub fn get_or_default(&mut self, node: NodeId) -> &mut V
+    where
+        V: Default,
+    {
+        Arc::make_mut(self.edit().entry(node).or_default())
+    }
+
+    fn edit(&mut self) -> &mut OrdMap<NodeId, Arc<V>> {
         if let Some(hidden) = self.hidden.take() {
             self.map.remove(&hidden);
         }
@@ -75,13 +96,15 @@ mod tests {
     fn a_removed_node_is_gone_although_the_map_is_still_shared() {
         let [one, two] = [1, 2].map(|number| NodeId::from_bytes([number; 16]));
         let mut all = Others::<u8>::default();
-        all.edit().extend([(one, 1), (two, 2)]);
+        all.insert(one, 1);
+        all.insert(two, 2);
         let mut others = all.clone();
         assert_eq!(others.remove(&one), Some(1));
         assert!(others.map.ptr_eq(&all.map));
         assert_eq!((others.get(&one), others.len()), (None, 1));
         assert!(others.iter().chain(others.range(..)).eq([(&two, &2); 2]));
-        assert_eq!(others.edit().insert(one, 3), None);
+        assert_eq!(others.get_mut(&one), None);
+        others.insert(one, 3);
         assert_eq!(others.get(&one), Some(&3));
     }
 }

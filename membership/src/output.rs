@@ -70,6 +70,10 @@ impl Outputs {
     }
 
     pub(crate) fn pop(&mut self) -> Option<Output> {
+        if self.0.is_empty() {
+            // Start again at the beginning of the ring buffer, which is still in the processor's cache.
+            self.0.clear();
+        }
         self.0.pop_front()
     }
 }

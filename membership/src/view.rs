@@ -79,7 +79,7 @@ impl View {
             let gone = before.map_or(0, part_of);
             self.sum = self.sum.wrapping_sub(gone).wrapping_add(part_of(&held));
         }
-        self.members.edit().insert(member.id, held);
+        self.members.insert(member.id, held);
         match (was_active, liveness.is_active()) {
             (false, true) => {
                 self.active += 1;

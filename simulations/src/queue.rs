@@ -2,16 +2,35 @@
 //!
 //! A heap moves its items, and events are large. So the events stay in a list, and the heap holds only their indexes.
 
-use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
+use std::{cmp::Ordering, collections::BinaryHeap, time::Duration};
 
 /// A queue of events.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
-    /// The high half of a key is the time in nanoseconds, the low half the number of the event.
-    heap: BinaryHeap<Reverse<(u128, usize)>>,
+    heap: BinaryHeap<Entry>,
     places: Vec<Option<T>>,
     free: Vec<usize>,
     planned: u64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Entry {
+    /// The high half is the time in nanoseconds, the low half the number of the event. No two keys are equal.
+    key: u128,
+    place: usize,
+}
+
+/// The earliest entry is the greatest, so the heap returns it first.
+impl Ord for Entry {
+    fn cmp(&self, other: &Self) -> Ordering {
+        other.key.cmp(&self.key)
+    }
+}
+
+impl PartialOrd for Entry {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl<T> Default for Queue<T> {
@@ -37,17 +56,17 @@ impl<T> Queue<T> {
         // No run lasts for 584 years.
         let nanos = u64::try_from(at.as_nanos()).unwrap_or(u64::MAX);
         let key = u128::from(nanos) << 64 | u128::from(self.planned);
-        self.heap.push(Reverse((key, place)));
+        self.heap.push(Entry { key, place });
     }
 
     /// The time of the next event.
     pub(crate) fn next_at(&self) -> Option<Duration> {
-        self.heap.peek().map(|Reverse((key, _))| time_of(*key))
+        self.heap.peek().map(|entry| time_of(entry.key))
     }
 
     /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(Duration, T)> {
-        let Reverse((key, place)) = self.heap.pop()?;
+        let Entry { key, place } = self.heap.pop()?;
         let event = self.places[place].take()?;
         self.free.push(place);
         Some((time_of(key), event))

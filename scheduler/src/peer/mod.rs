@@ -277,6 +277,10 @@ impl Peer {
 
     /// The next effect to carry out, if any. Call this until it returns `None`.
     pub fn poll(&mut self) -> Option<Effect> {
+        if self.out.effects.is_empty() {
+            // Start again at the beginning of the ring buffer, which is still in the processor's cache.
+            self.out.effects.clear();
+        }
         self.out.effects.pop_front()
     }
 }

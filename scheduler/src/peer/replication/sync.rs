@@ -163,8 +163,8 @@ impl Sync {
         theirs: Heartbeat,
     ) {
         let ours = known.nodes.heartbeat(&known.desired);
-        let is_new = known.desired.heard.insert(from, theirs).is_none();
-        self.may_hold_absent |= is_new && !known.nodes.presence.is_alive(&from);
+        known.desired.heard.insert(from, theirs);
+        self.may_hold_absent |= !known.nodes.presence.is_alive(&from);
         let is_equal = theirs == ours && !bugs::is(Bug::EqualComparedForEver);
         if is_equal || bugs::is(Bug::RumourWithoutAntiEntropy) {
             self.unequal.remove(&from);
@@ -261,14 +261,13 @@ impl Sync {
         if !std::mem::take(&mut self.may_hold_absent) {
             return;
         }
-        let heard = desired.heard.keys().copied();
-        let gone: Vec<NodeId> = heard
-            .filter(|node| !nodes.presence.is_alive(node))
-            .collect();
-        for node in gone {
-            desired.heard.remove(&node);
-            self.forget(&node);
-        }
+        desired.heard.retain(|node| {
+            let is_alive = nodes.presence.is_alive(node);
+            if !is_alive {
+                self.forget(node);
+            }
+            is_alive
+        });
     }
 
     fn poll_member_lists(&mut self, known: &Knowledge, out: &mut Outbox, calls: &mut Calls) {

@@ -10,18 +10,17 @@ mod authority;
 pub(in crate::peer) mod catalog;
 pub(crate) mod copies;
 pub(in crate::peer) mod files;
+mod heard;
 mod homes;
 pub(in crate::peer) mod quotas;
 pub(in crate::peer) mod returning;
 pub(in crate::peer) mod service;
 mod subnets;
 
-use rustc_hash::FxHashMap;
 use serde::{Serialize, de::DeserializeOwned};
 use shoal_membership::NodeId;
 
 use crate::{
-    gossip::Heartbeat,
     payload::rewritten,
     peer::{Config, Memory},
     registry::{Key, Registry},
@@ -37,9 +36,7 @@ pub(crate) struct Desired {
     /// The decoded entries of the registry.
     pub(crate) catalog: Catalog,
     /// The root digests that each peer sent last. They show which peers have the same state.
-    ///
-    /// This is a hash map because each packet updates it. No result may depend on its order.
-    pub(crate) heard: FxHashMap<NodeId, Heartbeat>,
+    pub(crate) heard: heard::Heard,
     /// Whether the generation for the writes of this run has been chosen. See `replication/restored.rs`.
     pub(crate) has_generation: bool,
     /// Set while this node fetches the cluster's state again after its eviction: what it has set aside.
@@ -55,7 +52,7 @@ impl Desired {
         Self {
             registry: Registry::new(config.cluster, config.secret.clone(), generation, counter),
             catalog: Catalog::default(),
-            heard: FxHashMap::default(),
+            heard: heard::Heard::default(),
             has_generation: false,
             returning: None,
             was_removed: false,

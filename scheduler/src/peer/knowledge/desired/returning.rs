@@ -17,8 +17,8 @@ impl Desired {
     /// Whether a member has exactly the same registry as this node.
     pub(crate) fn agrees_with_a_member(&self) -> bool {
         let (root, roster) = (self.registry.digests().root(), self.catalog.roster());
-        let mut heard = self.heard.iter();
-        heard.any(|(node, heard)| heard.desired == root && roster.contains_key(node))
+        let mut heard = roster.keys().filter_map(|node| self.heard.get(node));
+        heard.any(|heard| heard.desired == root)
     }
 
     /// The writes that this node has set aside during its return, without those that the registry holds again.

@@ -60,7 +60,7 @@ impl Presence {
 
     /// Stores the addresses of a member. Returns whether they have changed.
     pub(crate) fn keep_addresses(&mut self, node: NodeId, addresses: Addresses) -> bool {
-        let known = self.nodes.edit().entry(node).or_default();
+        let known = self.nodes.get_or_default(node);
         let is_new = known.addresses != addresses;
         known.addresses = addresses;
         if !known.is_alive {
@@ -80,7 +80,7 @@ impl Presence {
 
     pub(crate) fn up(&mut self, node: NodeId, incarnation: u64, now: Duration) {
         self.revision += 1;
-        let known = self.nodes.edit().entry(node).or_default();
+        let known = self.nodes.get_or_default(node);
         if known.incarnation != incarnation && known.was_heard {
             known.former = Some((
                 known.incarnation,
@@ -103,7 +103,7 @@ impl Presence {
 
     pub(crate) fn down(&mut self, node: NodeId, now: Duration) {
         self.revision += 1;
-        let known = self.nodes.edit().entry(node).or_default();
+        let known = self.nodes.get_or_default(node);
         known.is_alive = false;
         known.was_heard = true;
         known.down_since = Some(now);
@@ -204,7 +204,7 @@ impl Presence {
     pub(crate) fn deadline(&mut self, now: Duration) -> Option<Duration> {
         let nodes = &mut self.nodes;
         self.restless.retain(|node| {
-            nodes.edit().get_mut(node).is_some_and(|known| {
+            nodes.get_mut(node).is_some_and(|known| {
                 known.former = known.former.filter(|(_, until)| *until > now);
                 !known.is_alive || known.former.is_some()
             })
@@ -237,7 +237,7 @@ impl Presence {
     ) -> Vec<(NodeId, Addresses)> {
         let mut due = Vec::new();
         for node in &self.restless {
-            let Some(known) = self.nodes.edit().get_mut(node) else {
+            let Some(known) = self.nodes.get_mut(node) else {
                 continue;
             };
             if !known.is_missing() || !is_wanted(node) || known.next_announce > now {
