@@ -1,4 +1,5 @@
-//! The disks of an idle cluster. Each write wears out SD cards.
+//! An idle cluster does little. It writes nothing, because each write wears out SD cards, and its nodes poll only their
+//! membership protocol.
 
 use std::time::Duration;
 
@@ -45,4 +46,44 @@ fn an_idle_cluster_writes_nothing_to_its_disks_after_its_voters_are_chosen() {
     let before = writes(&world);
     world.run_for(MINUTE * 60);
     assert_eq!(writes(&world), before);
+}
+
+/// The hash of a run with a service, a singleton, a death and a partition, and with quiet times between them.
+fn trace_of_troubles(may_be_idle: bool) -> u64 {
+    let mut world = World::cluster(7, Profile::Lan, 22);
+    let pass = |world: &mut World| {
+        let until = world.now() + MINUTE * 2;
+        while let Some(machine) = world.next_event(until) {
+            if !may_be_idle && let Some(peer) = &mut world.machines[machine].peer {
+                // After a dry run, the node polls all its parts again.
+                let _ = peer.dry_run(Vec::new());
+            }
+        }
+    };
+    for (name, replicas) in [("web", 9), ("bot", 1)] {
+        let spec = json!({
+            "Name": name,
+            "Labels": {"shoal.singleton": (replicas == 1).to_string()},
+            "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
+            "Mode": {"Replicated": {"Replicas": replicas}},
+        });
+        let spec_json = spec.to_string();
+        world.order(0, Order::CreateService { spec_json });
+        pass(&mut world);
+        assert_eq!(world.running_tasks(name).len(), replicas);
+    }
+    world.cut_power(3);
+    pass(&mut world);
+    world.boot(3);
+    pass(&mut world);
+    world.links.partition(&[0, 1, 2], &[3, 4, 5, 6]);
+    pass(&mut world);
+    world.links.mend();
+    pass(&mut world);
+    world.trace
+}
+
+#[test]
+fn idle_nodes_do_the_same_as_nodes_that_always_poll_all_their_parts() {
+    assert_eq!(trace_of_troubles(true), trace_of_troubles(false));
 }
