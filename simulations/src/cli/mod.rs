@@ -3,6 +3,7 @@
 
 mod bugs;
 mod fuzz;
+mod memory;
 mod minimise;
 mod moves;
 mod plans;

@@ -14,7 +14,7 @@ use shoal_sim::{
     sweep::{self, Experiment, Options},
 };
 
-use super::{note, plans, say, seeds::Seeds};
+use super::{memory, note, plans, say, seeds::Seeds};
 
 /// The number of seeds of a sweep, if neither the command line nor the plan sets it.
 const SEEDS: u64 = 10;
@@ -175,7 +175,7 @@ fn planned(
         1 => ("a run".to_owned(), "needs", ""),
         _ => (format!("{jobs} runs"), "at the same time need", "--jobs, "),
     };
-    match available_memory() {
+    match memory::available(Path::new("/")) {
         Some(free) if needed > free as f64 * MEMORY_SHARE => Err(format!(
             "plan {name}: {runs} of {machines} machines {need} about {:.1} GiB of memory, but only {:.1} GiB are free: use fewer {fewer}machines or tasks",
             gib(needed),
@@ -183,16 +183,6 @@ fn planned(
         )),
         _ => Ok(planned),
     }
-}
-
-/// The free memory in bytes. `None` if the system does not report it.
-fn available_memory() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib * 1_024)
 }
 
 /// Runs all points of a plan.

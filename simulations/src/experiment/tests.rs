@@ -45,6 +45,23 @@ fn a_crash_is_detected_and_healed_and_no_other_node_is_declared_dead() {
     assert_ne!(record.trace, record_of(plan, 2).trace);
 }
 
+#[test]
+fn a_service_is_ordered_through_the_next_node_if_the_first_is_off() {
+    let plan = r#"
+        title = "two crashes"
+        duration = "30 s"
+        measure = ["availability"]
+        cluster.nodes = 5
+        services = [{ name = "web", replicas = 8, at = "10 s" }]
+        faults = [{ kind = "crash", at = "1 s", machines = [1] }, { kind = "crash", at = "20 s", machines = [3] }]
+    "#;
+    let missing = measure(&record_of(plan, 1), "slot_seconds_without_task_s");
+    assert!(
+        (1.0..20.0).contains(&missing),
+        "the second crash takes 2 slots for about 2 s: {missing}"
+    );
+}
+
 /// A wiped machine has no tasks any more when the measurement looks at it next.
 #[test]
 fn the_slots_of_a_wiped_machine_are_missing_until_they_run_elsewhere() {

@@ -99,7 +99,7 @@ pub struct Links {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(
     untagged,
-    expecting = "a range such as \"0.2..2 ms\", or quantiles { p0 = …, p100 = … }"
+    expecting = "a range with the shorter time first, such as \"0.2..2 ms\", or quantiles { p0 = …, p100 = … }"
 )]
 pub enum LatencyPlan {
     /// Evenly distributed over a range.
@@ -112,7 +112,7 @@ pub enum LatencyPlan {
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(
     untagged,
-    expecting = "a share such as \"20 %\", or { to_bad = …, to_good = …, loss_good = …, loss_bad = … }"
+    expecting = "a share from 0 % to 100 %, such as \"20 %\", or { to_bad = …, to_good = …, loss_good = …, loss_bad = … }"
 )]
 pub enum LossPlan {
     /// Each datagram is lost independently, with this probability.

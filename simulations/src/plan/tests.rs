@@ -58,6 +58,10 @@ fn errors_of_a_plan_name_the_line_and_the_reason() {
         unit.contains("line 15") && unit.contains("no unit"),
         "{unit}"
     );
+    let bare = refused(|text| text.replace("\"5 s\"", "5"));
+    assert!(bare.contains("no unit"), "{bare}");
+    let late = refused(|text| text.replace("at = ", "jitter = \"26 s\"\nat = "));
+    assert!(late.contains("the run may end before"), "{late}");
     let many = refused(|text| text.replace("nodes = 5", "nodes = 1000000"));
     assert!(many.contains("100000"), "{many}");
     let axis = refused(|text| text.replace("[5, 9]", "[5, \"nine\"]"));

@@ -182,7 +182,11 @@ macro_rules! from_text {
     ($($quantity:ty),*) => {$(
         impl<'de> Deserialize<'de> for $quantity {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let text = String::deserialize(deserializer)?;
+                // For a bare number, `parse` then says that the unit is missing.
+                let text = match toml::Value::deserialize(deserializer)? {
+                    toml::Value::String(text) => text,
+                    other => other.to_string(),
+                };
                 text.parse().map_err(D::Error::custom)
             }
         }
