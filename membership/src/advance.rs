@@ -123,7 +123,7 @@ impl Membership {
         } else {
             self.drive_keeping_list(call)
         };
-        // `finish_probe` leaves foca's probes incomplete on purpose.
+        // `accept_ack` leaves foca's probes incomplete on purpose.
         if let Some(error) =
             error.filter(|error| !matches!(error, foca::Error::IncompleteProbeCycle))
         {

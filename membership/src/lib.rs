@@ -26,6 +26,7 @@ mod no_news;
 mod others;
 mod output;
 mod packet;
+mod probe;
 mod receive;
 mod snapshot;
 mod standstills;

@@ -28,6 +28,7 @@ use crate::{
     effects::Effects,
     health::Health,
     output::Outputs,
+    probe::Probe,
     standstills::Standstills,
     swim_codec::SwimCodec,
     timers::{Event, Timers},
@@ -39,15 +40,6 @@ use crate::{
 pub const MEMBERS_MAX: usize = 16_384;
 
 pub(crate) type Swim = Foca<Member, SwimCodec, ChaCha8Rng, foca::NoCustomBroadcast>;
-
-/// The current probe.
-#[derive(Debug)]
-pub(crate) struct Probe {
-    pub(crate) target: NodeId,
-    pub(crate) answered: bool,
-    /// The incarnation of the target that was probed.
-    pub(crate) incarnation: u64,
-}
 
 /// The membership of a cluster, as one node takes part in it.
 pub struct Membership {
@@ -348,11 +340,7 @@ impl Membership {
             }
             foca::Timer::PeriodicAnnounceDown(token) => self.timers.announce_token = *token,
             foca::Timer::SendIndirectProbe { probed_id, .. } => {
-                self.probe = Some(Probe {
-                    target: probed_id.id,
-                    answered: false,
-                    incarnation: probed_id.incarnation,
-                });
+                self.probe = Some(Probe::new(probed_id, &self.timers));
                 self.probe_number = self.probe_number.wrapping_add(1);
             }
             _ => {}

@@ -1,8 +1,8 @@
 //! Handles messages that contain no news, without foca if possible.
 //!
 //! For each member that a message names, foca searches its whole list. With 10,000 members, an idle node would spend
-//! most of its processor time on that. So if there is no news, this node drops gossip, and handles probes and their
-//! answers itself. The other nodes see no difference: an answer has the same bytes as foca's.
+//! most of its processor time on that. So messages without news bypass foca: this node drops such gossip, answers such
+//! probes, and accepts such answers. The other nodes see no difference, because an answer has the same bytes as foca's.
 
 use foca::{Codec, Header, Message, State};
 
@@ -56,7 +56,7 @@ impl Membership {
         let number = match header.message {
             Message::Gossip | Message::Feed => return true,
             Message::Ping(number) => number,
-            Message::Ack(number) => return self.finish_probe(header, number),
+            Message::Ack(number) => return self.accept_ack(header, number),
             _ => return false,
         };
         let has_news_to_send = self.foca.updates_backlog() > 0;
@@ -79,15 +79,17 @@ impl Membership {
         true
     }
 
-    /// Ends the current probe if this is its answer. Returns whether it was.
+    /// Ends the current probe if this is its answer and comes in time. Returns false if foca has to handle the answer.
     ///
     /// foca gets neither the answer nor the probe's timeout. When it starts the next probe, it drops the unfinished
     /// one without suspecting the target, and returns `IncompleteProbeCycle`.
-    fn finish_probe(&mut self, answer: &Header<Member>, number: foca::ProbeNumber) -> bool {
+    fn accept_ack(&mut self, answer: &Header<Member>, number: foca::ProbeNumber) -> bool {
         let sender = &answer.src;
         let is_expected = number == self.probe_number && answer.dst == self.me;
         let probe = self.probe.take_if(|probe| {
-            is_expected && (probe.target, probe.incarnation) == (sender.id, sender.incarnation)
+            is_expected
+                && !probe.overlaps
+                && (probe.target, probe.incarnation) == (sender.id, sender.incarnation)
         });
         probe.is_some() && self.timers.take_probe_timeout(sender.id).is_some()
     }
@@ -201,6 +203,21 @@ mod tests {
         }
         assert!(!answer_next_probe(&mut node, 1));
         assert!(answer_next_probe(&mut node, 0));
+    }
+
+    /// After a pause of the agent, the timeout of a probe can come later than the next probe.
+    #[test]
+    fn the_late_timeout_of_an_earlier_probe_does_not_make_an_answered_probe_fail() {
+        let mut node = node();
+        let timeout = foca::Timer::SendIndirectProbe {
+            probed_id: member(3),
+            token: node.timers.announce_token,
+        };
+        let due = node.config.probe_period * 3 / 2;
+        node.timers.set(due, crate::timers::Event::Foca(timeout));
+        for _ in 0..3 {
+            assert!(!answer_next_probe(&mut node, 0));
+        }
     }
 
     #[test]

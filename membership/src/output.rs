@@ -71,7 +71,7 @@ impl Outputs {
 
     pub(crate) fn pop(&mut self) -> Option<Output> {
         if self.0.is_empty() {
-            // Start again at the beginning of the ring buffer, which is still in the processor's cache.
+            // `clear` moves the head of the ring buffer back to its first place, which is likely in the processor's cache.
             self.0.clear();
         }
         self.0.pop_front()

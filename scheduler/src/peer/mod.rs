@@ -92,7 +92,7 @@ pub struct Peer {
     leases: Leases,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
-    /// Until when only the membership protocol has work (monotonic). `None`: the node is not idle. See `settling.rs`.
+    /// While the node is idle: the next deadline of all parts except membership (monotonic). See `settling.rs`.
     idle_until: Option<Duration>,
 }
 
@@ -278,7 +278,7 @@ impl Peer {
     /// The next effect to carry out, if any. Call this until it returns `None`.
     pub fn poll(&mut self) -> Option<Effect> {
         if self.out.effects.is_empty() {
-            // Start again at the beginning of the ring buffer, which is still in the processor's cache.
+            // `clear` moves the head of the ring buffer back to its first place, which is likely in the processor's cache.
             self.out.effects.clear();
         }
         self.out.effects.pop_front()

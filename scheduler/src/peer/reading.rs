@@ -214,8 +214,7 @@ impl Peer {
         self.deadlines().into_iter().filter_map(|(_, at)| at).min()
     }
 
-    /// When each part next has something to do (monotonic). [`Self::next_deadline`] uses the times. The names are for
-    /// debugging. The membership protocol must be the first.
+    /// The name of each part, and when it next has something to do (monotonic).
     #[must_use]
     pub fn deadlines(&self) -> [(&'static str, Option<Duration>); 20] {
         [

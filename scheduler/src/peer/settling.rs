@@ -2,8 +2,8 @@
 //!
 //! Most inputs are probes, their answers and their timers, and concern only the membership protocol. If no other part
 //! reacts to such an input, the node is idle. It then stops polling the other parts, until one of their deadlines comes
-//! or there is news. So a part that waits for a time must name it in [`Peer::deadlines`], and a part that has to see
-//! every packet must be in `may_be_idle`.
+//! or there is news. So [`Peer::deadlines`] must contain each time for which a part waits. And `may_be_idle` must
+//! return false while a part needs to see every packet.
 
 use super::{
     Effect, Peer,
@@ -41,8 +41,11 @@ impl Peer {
         let has_reacted =
             self.known.revision_for_view() != revision || !self.out.effects.iter().all(is_datagram);
         if !has_reacted && self.may_be_idle() {
-            let [_membership, others @ ..] = self.deadlines();
-            self.idle_until = others.into_iter().filter_map(|(_, at)| at).min();
+            let others = self
+                .deadlines()
+                .into_iter()
+                .filter(|(part, _)| *part != "membership");
+            self.idle_until = others.filter_map(|(_, at)| at).min();
         }
     }
 

@@ -61,7 +61,7 @@ pub fn memory_estimate(plan: &Plan) -> u64 {
 /// Bytes that a node needs for itself.
 const NODE_BYTES: u64 = 200 << 10;
 /// Bytes that a node needs for each other node, without the data that all nodes share.
-const MEMBER_BYTES: u64 = 60;
+const MEMBER_BYTES: u64 = 72;
 /// Bytes that a node needs for each task of a trace, or for the rumours about any task.
 const TASK_BYTES: u64 = 4_000;
 /// Bytes that a node needs for each replica of a service, if it can't share its placement with other nodes.

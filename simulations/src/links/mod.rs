@@ -41,7 +41,7 @@ pub struct Links {
     cut: BTreeSet<(usize, usize)>,
     /// By machine: the time until which its packets wait, in both directions.
     stalled: BTreeMap<usize, Duration>,
-    /// The state of each link that was used, by the lower and the higher number of its machines. Both directions are
+    /// The state of each link that was used, at `[lower machine][higher machine]`. Both directions are
     /// kept together, so that an answer finds its state in the processor's cache.
     states: Vec<FxHashMap<usize, [State; 2]>>,
     /// The acknowledgements that each machine owes to others.

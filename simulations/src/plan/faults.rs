@@ -193,7 +193,7 @@ impl FaultPlan {
         if self.at.0 >= duration.0 {
             return Err("at: the run ends before this fault: make the fault earlier, or the duration longer".to_owned());
         }
-        if self.at.0 + self.jitter.0 > duration.0 {
+        if self.at.0 + self.jitter.0 >= duration.0 {
             return Err("jitter: the run may end before this fault: make the jitter smaller, or the duration longer".to_owned());
         }
         if self.repeat > 0 && self.every.is_none() {

@@ -41,7 +41,7 @@ pub(crate) fn datagram(
     }
 }
 
-/// Handles the outputs of the membership protocol. Returns whether any of them was more than a packet to send.
+/// Handles the outputs of the membership protocol. Returns whether they may concern other parts of the peer.
 pub(crate) fn poll_membership(
     known: &mut Knowledge,
     out: &mut Outbox,

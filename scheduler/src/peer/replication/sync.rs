@@ -112,7 +112,7 @@ impl Sync {
         self.under_way.len()
     }
 
-    /// Whether no packet has shown a different state, or has come from a node that counts as dead.
+    /// Whether no sync is planned, and no digests of dead nodes have to be dropped.
     pub(crate) fn is_idle(&self) -> bool {
         self.unequal.is_empty() && !self.may_hold_absent
     }
