@@ -87,6 +87,8 @@ pub struct World {
     profile: Profile,
     cluster: ClusterId,
     indexes: FxHashMap<NodeId, usize>,
+    /// The ids that machines had before they were wiped.
+    former_ids: BTreeMap<NodeId, usize>,
     /// Unanswered questions. The key is the asked machine, with its ticket for the question. The value is the asking
     /// machine, the number of its agent's run, and the asking machine's ticket for the question.
     questions: BTreeMap<(usize, Ticket), (usize, u64, Ticket)>,
@@ -135,6 +137,7 @@ impl World {
                 .enumerate()
                 .map(|(index, one)| (one.id(), index))
                 .collect(),
+            former_ids: BTreeMap::new(),
             links: Links::new(machines.len(), seed),
             machines,
             runtime: Runtime::default(),

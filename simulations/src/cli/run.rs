@@ -177,7 +177,7 @@ fn planned(
     };
     match memory::available(Path::new("/")) {
         Some(free) if needed > free as f64 * MEMORY_SHARE => Err(format!(
-            "plan {name}: {runs} of {machines} machines {need} about {:.1} GiB of memory, but only {:.1} GiB are free: use fewer {fewer}machines or tasks",
+            "plan {name}: {runs} of {machines} machines {need} about {:.1} GiB of memory, but this process can get at most {:.1} GiB: use fewer {fewer}machines or tasks",
             gib(needed),
             gib(free as f64),
         )),

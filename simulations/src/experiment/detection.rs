@@ -121,9 +121,11 @@ impl Detection {
         let known_to_all = self.over.iter().filter(|death| death.unaware.is_empty());
         let all = known_to_all.filter_map(|death| death.noticed.iter().max());
         let all: Vec<f64> = all.map(seconds).collect();
-        let unnoticed = self.over.iter().filter(|death| !death.unaware.is_empty());
         measured.measure("deaths", self.over.len() as f64);
-        measured.measure("deaths_not_known_to_all", unnoticed.count() as f64);
+        measured.measure(
+            "deaths_not_known_to_all",
+            (self.over.len() - all.len()) as f64,
+        );
         measured.series("first_detected_s", first);
         measured.series("all_detected_s", all);
     }

@@ -56,6 +56,9 @@ impl Planned {
             true => plan.sweep.points(),
             false => vec![Vec::new()],
         };
+        for settings in &points {
+            table.with(settings)?;
+        }
         let points = points
             .into_iter()
             .map(|settings| (point(&settings), settings));

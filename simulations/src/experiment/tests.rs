@@ -62,6 +62,56 @@ fn a_service_is_ordered_through_the_next_node_if_the_first_is_off() {
     );
 }
 
+#[test]
+fn a_wipe_is_detected_but_the_death_of_all_machines_is_not() {
+    for (fault, unknown) in [
+        ("kind = 'wipe', machines = 1", 0.0),
+        ("kind = 'crash', machines = 3", 3.0),
+    ] {
+        let plan = format!(
+            "title = 'deaths'
+            duration = '20 s'
+            measure = ['detection']
+            cluster.nodes = 3
+            faults = [{{ {fault}, at = '1 s', lasts = '10 s' }}]"
+        );
+        assert_eq!(
+            measure(&record_of(&plan, 1), "deaths_not_known_to_all"),
+            unknown,
+            "{fault}"
+        );
+    }
+}
+
+#[test]
+fn a_setting_that_would_be_ignored_or_fail_later_is_refused_at_once() {
+    let plan = "title = 'rivals'
+        duration = '20 s'
+        measure = ['detection']
+        cluster.nodes = 3
+        faults = [{ kind = 'crash', lasts = '10 s' }]
+        sweep.vary = { 'cluster.system' = ['shoal', 'managers'] }";
+    for (setting, reason) in [
+        ("'churn.file' = 'a.csv'", "only in the plan's file"),
+        (
+            "'sweep.vary' = { 'churn.file' = ['a.csv'] }",
+            "only in the plan's file",
+        ),
+        ("'sweep.vary' = { 'cluster.nodes' = [] }", "has no values"),
+        ("'sweep.seeds' = 0", "at least 1"),
+        ("'faults.0.kind' = 'join'", "cluster.outside"),
+        ("'faults.0.kind' = 'wipe'", "only shoal supports"),
+        (
+            "comparisons = [{ axis = 'cluster.system', base = 'shoal', other = 'foca' }]",
+            "is not a value",
+        ),
+    ] {
+        let settings = Vec::from_iter(setting.parse::<toml::Table>().unwrap());
+        let error = Planned::new("rivals", plan, &settings, true).expect_err(setting);
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
 /// A wiped machine has no tasks any more when the measurement looks at it next.
 #[test]
 fn the_slots_of_a_wiped_machine_are_missing_until_they_run_elsewhere() {

@@ -151,6 +151,7 @@ impl Plan {
         if self.measure.is_empty() {
             return Err(PlanError::new("measure: must name at least one measure"));
         }
+        self.sweep.check().map_err(PlanError::new)?;
         self.check_traces()?;
         if self.measure.contains(&Measure::Placement) || self.placement.is_some() {
             return self.study().map(drop).map_err(PlanError::new);
@@ -169,11 +170,20 @@ impl Plan {
             fault
                 .check(machines, self.duration)
                 .map_err(|error| PlanError::new(format!("faults.{place}: {error}")))?;
+            if fault.kind == FaultKind::Join && machines == self.cluster.nodes {
+                return Err(PlanError::new(format!(
+                    "faults.{place}: no machine can join: set cluster.outside"
+                )));
+            }
             if let Some(latency) = &fault.latency {
                 latency.build().map_err(PlanError::new)?;
             }
         }
         self.churn.check(machines).map_err(PlanError::new)?;
+        self.check_services()
+    }
+
+    fn check_services(&self) -> Result<(), PlanError> {
         let mut names = BTreeSet::new();
         for service in &self.services {
             let name = &service.name;

@@ -30,12 +30,23 @@ pub struct SweepPlan {
 }
 
 impl SweepPlan {
+    pub(super) fn check(&self) -> Result<(), String> {
+        if self.seeds == Some(0) {
+            return Err("sweep.seeds: must be at least 1".to_owned());
+        }
+        match self.vary.iter().find(|(_, values)| values.is_empty()) {
+            Some((key, _)) => Err(format!(
+                "sweep.vary: {key} has no values: add one, or remove the key"
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// The varied fields.
     #[must_use]
     pub fn axes(&self) -> Vec<Axis> {
         let lists = self.vary.iter();
         lists
-            .filter(|(_, values)| !values.is_empty())
             .map(|(key, values)| Axis {
                 key: key.clone(),
                 values: values.clone(),

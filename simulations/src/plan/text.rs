@@ -42,10 +42,7 @@ impl PlanText {
             let wrong = |what| PlanError::new(format!("figures.{place}: {what}"));
             figure.check().map_err(wrong)?;
         }
-        for (place, comparison) in plan.comparisons.iter().enumerate() {
-            let wrong = |what| PlanError::new(format!("comparisons.{place}: {what}"));
-            comparison.check(&plan.sweep).map_err(wrong)?;
-        }
+        check_comparisons(&plan)?;
         for axis in plan.sweep.axes() {
             for value in &axis.values {
                 text.with(&[(axis.key.clone(), value.clone())])?;
@@ -61,6 +58,12 @@ impl PlanText {
     pub fn with(&self, fields: &[(String, toml::Value)]) -> Result<Plan, PlanError> {
         let mut table = self.table.clone();
         for (key, value) in fields {
+            // The file is read when the plan is loaded, before any field is set.
+            if key == "churn.file" || (key == "churn" && value.get("file").is_some()) {
+                return Err(PlanError::new(
+                    "churn.file can be set only in the plan's file, and can't be varied. Write one plan for each file, or put the lines into churn.trace",
+                ));
+            }
             set(&mut table, key, value.clone())?;
         }
         let settings: Vec<String> = fields
@@ -84,6 +87,10 @@ impl PlanText {
     /// Like [`Self::with`]. The text stays as it was.
     pub fn set(&mut self, fields: &[(String, toml::Value)]) -> Result<Plan, PlanError> {
         let plan = self.with(fields)?;
+        // A user who only shortens an axis need not also remove the plan's comparisons.
+        if fields.iter().any(|(key, _)| key.starts_with("comparisons")) {
+            check_comparisons(&plan)?;
+        }
         for (key, value) in fields {
             set(&mut self.table, key, value.clone())?;
         }
@@ -95,6 +102,14 @@ impl PlanText {
     pub fn text(&self) -> String {
         self.table.to_string()
     }
+}
+
+fn check_comparisons(plan: &Plan) -> Result<(), PlanError> {
+    for (place, comparison) in plan.comparisons.iter().enumerate() {
+        let wrong = |what| PlanError::new(format!("comparisons.{place}: {what}"));
+        comparison.check(&plan.sweep).map_err(wrong)?;
+    }
+    Ok(())
 }
 
 /// Sets a field by its dotted key. A number is the position in a list, from 0.

@@ -167,7 +167,17 @@ impl World {
     }
 
     fn notice(&mut self, by: usize, node: NodeId, is_alive: bool) {
-        if let Some(about) = self.indexes.get(&node).filter(|_| self.takes_notes) {
+        // The others know a wiped machine by its former id, until it joins again.
+        let wiped = self
+            .former_ids
+            .get(&node)
+            .filter(|index| !self.machines[**index].has_agent());
+        if let Some(about) = self
+            .indexes
+            .get(&node)
+            .or(wiped)
+            .filter(|_| self.takes_notes)
+        {
             self.notices.push(Notice {
                 at: self.now,
                 by,

@@ -109,6 +109,7 @@ impl World {
     pub fn wipe(&mut self, index: usize) {
         self.cut_power(index);
         self.indexes.remove(&self.machines[index].id());
+        self.former_ids.insert(self.machines[index].id(), index);
         self.machines[index].wipe(index);
         self.indexes.insert(self.machines[index].id(), index);
     }
