@@ -92,7 +92,7 @@ impl Addresses {
     }
 }
 
-/// This comparison decides between two claims about a node, so it must be the same in all versions.
+/// This comparison decides between two claims about a node, so it must be the same in all versions of Shoal.
 impl Ord for Addresses {
     fn cmp(&self, other: &Self) -> Ordering {
         self.iter().cmp(other.iter())

@@ -88,7 +88,7 @@ impl Membership {
         }
     }
 
-    /// Fires the timeout of a probe as soon as its target has answered, so that this node need not wake for it. If the answer
+    /// Fires the timeout of a probe as soon as foca has the answer, so that this node need not wake for it. If the answer
     /// was for an earlier probe, foca only sends its indirect probes a little early.
     pub(crate) fn end_probe(&mut self, target: NodeId) {
         if let Some(timer) = self.timers.take_probe_timeout(target) {
@@ -134,7 +134,7 @@ impl Membership {
     /// Called when the time for a direct answer to a probe is over. If `target` has sent nothing since the probe, the
     /// probe has failed.
     fn judge_probe(&mut self, target: NodeId) {
-        let probe = self.probe.take_if(|probe| probe.target == target);
+        let probe = self.probe.take_if(|probe| probe.target.id == target);
         if probe.is_some_and(|probe| !probe.answered) && self.is_alive(target) {
             self.health.probe_failed(target);
             self.outputs.push(Output::ProbeFailed(target));

@@ -1,8 +1,8 @@
 //! Handles messages that contain no news, without foca if possible.
 //!
 //! For each member that a message names, foca searches its whole list. With 10,000 members, an idle node would spend
-//! most of its processor time on that. So messages without news bypass foca: this node drops such gossip, answers such
-//! probes, and accepts such answers. The other nodes see no difference, because an answer has the same bytes as foca's.
+//! most of its processor time on that. So gossip, probes and acks bypass foca if they contain no news.
+//! The other nodes see no difference: the acks that this node sends have the same bytes as foca's.
 
 use foca::{Codec, Header, Message, State};
 
@@ -86,11 +86,9 @@ impl Membership {
     fn accept_ack(&mut self, answer: &Header<Member>, number: foca::ProbeNumber) -> bool {
         let sender = &answer.src;
         let is_expected = number == self.probe_number && answer.dst == self.me;
-        let probe = self.probe.take_if(|probe| {
-            is_expected
-                && !probe.overlaps
-                && (probe.target, probe.incarnation) == (sender.id, sender.incarnation)
-        });
+        let probe = self
+            .probe
+            .take_if(|probe| is_expected && !probe.overlaps && probe.target == *sender);
         probe.is_some() && self.timers.take_probe_timeout(sender.id).is_some()
     }
 

@@ -1,26 +1,23 @@
 //! What this node knows about foca's current probe.
 
-use crate::{Member, NodeId, timers::Timers};
+use crate::{Member, timers::Timers};
 
 /// The current probe.
 #[derive(Debug)]
 pub(crate) struct Probe {
-    pub(crate) target: NodeId,
+    pub(crate) target: Member,
     pub(crate) answered: bool,
-    /// The incarnation of the target that was probed.
-    pub(crate) incarnation: u64,
     /// Whether an earlier probe still waited for its timeout when this one began, as after a pause of the agent. foca
-    /// takes that timeout for this probe's, so foca must get this probe's answer.
+    /// mistakes the earlier timeout for the timeout of this probe, so foca must get the ack.
     pub(crate) overlaps: bool,
 }
 
 impl Probe {
-    /// A probe whose own timeout is not yet among the timers.
+    /// Call this before setting the probe's timeout.
     pub(crate) fn new(target: &Member, timers: &Timers) -> Self {
         Self {
-            target: target.id,
+            target: target.clone(),
             answered: false,
-            incarnation: target.incarnation,
             overlaps: timers.has_probe_timeout(),
         }
     }

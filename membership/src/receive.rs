@@ -99,7 +99,7 @@ impl Membership {
     /// from it work.
     fn note_answer(&mut self, from: NodeId) {
         if let Some(probe) = &mut self.probe
-            && probe.target == from
+            && probe.target.id == from
             && !probe.answered
         {
             probe.answered = true;

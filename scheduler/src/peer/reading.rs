@@ -70,6 +70,12 @@ impl Peer {
         self.known.nodes.presence.is_alive(node)
     }
 
+    /// Whether this node polls only its membership protocol, because the other parts have nothing to do.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.idle_until.is_some()
+    }
+
     /// Whether this node was asked to stop.
     #[must_use]
     pub fn is_stopping(&self) -> bool {

@@ -2,8 +2,8 @@
 //!
 //! Most inputs are probes, their answers and their timers, and concern only the membership protocol. If no other part
 //! reacts to such an input, the node is idle. It then stops polling the other parts, until one of their deadlines comes
-//! or there is news. So [`Peer::deadlines`] must contain each time for which a part waits. And `may_be_idle` must
-//! return false while a part needs to see every packet.
+//! or there is news. So [`Peer::deadlines`] must contain every deadline of every part. And `may_be_idle` must
+//! return false while a part needs to see every packet. For example, voters and holders of leases are never idle.
 
 use super::{
     Effect, Peer,
@@ -26,7 +26,7 @@ impl Peer {
             None => self.settle_and_note_idleness(),
             Some(until) if until <= self.known.clock.now.monotonic => self.settle(),
             Some(_) => {
-                if self.poll_membership() || !self.sync.is_idle() {
+                if self.poll_membership() || !self.sync.has_nothing_planned() {
                     self.idle_until = None;
                     self.poll_other_parts();
                 }
@@ -57,7 +57,7 @@ impl Peer {
             && life.is_settled
             && life.stopping.is_none()
             && !uses_leases
-            && self.sync.is_idle()
+            && self.sync.has_nothing_planned()
             && !self.purging.awaits_agreement()
     }
 

@@ -1,5 +1,5 @@
-//! An idle cluster does little. It writes nothing, because each write wears out SD cards, and its nodes poll only their
-//! membership protocol.
+//! An idle cluster does little. It writes nothing, because each write wears out SD cards. Nodes that don't vote on
+//! leases poll only their membership protocol.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ fn an_idle_cluster_writes_nothing_to_its_disks_after_its_voters_are_chosen() {
 
 /// The hash of a run with a service, a singleton, a death and a partition, and with quiet times between them.
 fn trace_of_troubles(may_be_idle: bool) -> u64 {
-    let mut world = World::cluster(7, Profile::Lan, 22);
+    let mut world = World::cluster(10, Profile::Lan, 22);
     let pass = |world: &mut World| {
         let until = world.now() + MINUTE * 2;
         while let Some(machine) = world.next_event(until) {
@@ -76,10 +76,12 @@ fn trace_of_troubles(may_be_idle: bool) -> u64 {
     pass(&mut world);
     world.boot(3);
     pass(&mut world);
-    world.links.partition(&[0, 1, 2], &[3, 4, 5, 6]);
+    world.links.partition(&[0, 1, 2], &[3, 4, 5, 6, 7, 8, 9]);
     pass(&mut world);
     world.links.mend();
     pass(&mut world);
+    let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
+    assert_eq!(peers.any(|peer| peer.is_idle()), may_be_idle);
     world.trace
 }
 

@@ -113,7 +113,7 @@ impl Sync {
     }
 
     /// Whether no sync is planned, and no digests of dead nodes have to be dropped.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub(crate) fn has_nothing_planned(&self) -> bool {
         self.unequal.is_empty() && !self.may_hold_absent
     }
 

@@ -34,7 +34,7 @@ const FORMER_INCARNATION_GRACE: Duration = Duration::from_secs(5);
 pub(crate) struct Presence {
     nodes: Others<NodePresence>,
     /// Nodes whose presence may change without an input: dead ones, and returned ones whose old reports still count.
-    /// Usually these are few, and only they are checked after each input.
+    /// Usually these are few, and only they are checked for deadlines.
     restless: BTreeSet<NodeId>,
     boot_ends: Duration,
     away_limit: Duration,
