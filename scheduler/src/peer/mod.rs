@@ -271,7 +271,7 @@ impl Peer {
     /// # Errors
     /// The number of the first order that would be refused, counted from 0, and the reason.
     pub fn dry_run(&mut self, orders: Vec<Order>) -> Result<Vec<String>, (usize, OrderError)> {
-        // A dry run can reach all parts, so poll them after the next input.
+        // A dry run writes to the knowledge, so poll all parts after the next input.
         self.idle_until = None;
         dry_run::run(&mut self.known, &mut self.out, orders)
     }

@@ -98,30 +98,33 @@ fn comparisons(results: &Results) -> Vec<String> {
     if results.comparisons.is_empty() {
         return Vec::new();
     }
-    let header = [
-        "compared",
-        "measure",
-        "where",
-        "n",
-        "difference ± 95 % CI",
-        "",
-    ];
-    let mut rows = vec![header.map(str::to_owned).to_vec()];
-    for compared in results.comparisons.iter().take(ROWS_MAX) {
-        rows.push(vec![
-            compared.what_short(),
-            compared.measure.clone(),
-            compared.rest.clone(),
-            compared.paired.difference.n.to_string(),
-            numbers::mean(Some(&compared.paired.difference.into())),
-            compared.verdict().to_owned(),
-        ]);
-    }
     let mut lines = vec![
         String::new(),
         "paired comparisons on the same seeds".to_owned(),
     ];
-    lines.extend(aligned(&rows));
+    // What is compared goes into a heading, because it would be cut in a column.
+    let mut tables: Vec<(String, Vec<Vec<String>>)> = Vec::new();
+    for compared in results.comparisons.iter().take(ROWS_MAX) {
+        let mut heading = compared.what_short();
+        if !compared.rest.is_empty() {
+            heading += &format!(", with {}", compared.rest);
+        }
+        let row = vec![
+            compared.measure.clone(),
+            compared.paired.difference.n.to_string(),
+            numbers::mean(Some(&compared.paired.difference.into())),
+            compared.verdict().to_owned(),
+        ];
+        let header = ["measure", "n", "difference ± 95 % CI", ""].map(str::to_owned);
+        match tables.iter_mut().find(|(known, _)| *known == heading) {
+            Some((_, rows)) => rows.push(row),
+            None => tables.push((heading, vec![header.to_vec(), row])),
+        }
+    }
+    for (heading, rows) in tables {
+        lines.push(heading);
+        lines.extend(aligned(&rows));
+    }
     if results.comparisons.len() > ROWS_MAX {
         let more = results.comparisons.len() - ROWS_MAX;
         lines.push(format!("  and {more} more, in the report"));
