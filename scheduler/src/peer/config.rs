@@ -50,6 +50,9 @@ pub struct Timing {
 }
 
 impl Timing {
+    /// After a member has changed, a node compares its member list with a peer's within this time.
+    pub const MEMBER_SYNC_AFTER_CHANGE: Duration = Duration::from_secs(1);
+
     /// The default times of a profile.
     #[must_use]
     pub fn of(profile: Profile) -> Self {

@@ -22,7 +22,7 @@
 //! arguments, so each part can be read and tested without a [`Peer`]. A function that needs only one or two pieces of
 //! the knowledge takes these instead, for example the desired state and the clock.
 //!
-//! Six files connect the parts, as `impl Peer`: this one, `settling.rs` (lets the parts react to an input), `intake.rs`
+//! Six files connect the parts, as `impl Peer`: this one, `polling.rs` (lets the parts react to an input), `intake.rs`
 //! (processes new writes and records), `exchange.rs` (questions, answers and rumours), `reading.rs` (methods for the
 //! drivers) and `snapshot.rs` (a prepared initial state).
 
@@ -37,13 +37,13 @@ mod members;
 mod orders;
 mod outbox;
 mod planning;
+mod polling;
 mod queues;
 mod reading;
 mod replication;
 mod running;
 #[cfg(test)]
 mod samples;
-mod settling;
 mod snapshot;
 mod viewing;
 
@@ -92,7 +92,7 @@ pub struct Peer {
     leases: Leases,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
-    /// While the node is idle: the next deadline of all parts except membership (monotonic). See `settling.rs`.
+    /// While the node is idle: the next deadline of all parts except membership (monotonic). See `polling.rs`.
     idle_until: Option<Duration>,
 }
 
@@ -103,7 +103,7 @@ impl Peer {
         let mut peer = Self::blank(config, &memory, None, now);
         peer.remember(memory);
         introducing::introduce(&peer.known.desired, &peer.known.config, &mut peer.out);
-        peer.settle();
+        peer.poll_all();
         peer
     }
 
@@ -187,8 +187,8 @@ impl Peer {
         let is_routine = matches!(input, Input::Tick | Input::Datagram { .. }) && !stood_still;
         self.take(input);
         match is_routine {
-            true => self.settle_unless_idle(),
-            false => self.settle(),
+            true => self.poll_unless_idle(),
+            false => self.poll_all(),
         }
     }
 

@@ -12,13 +12,13 @@ use super::{
     Peer, Queue,
     knowledge::desired::files::File,
     leases,
-    members::{swim, tokens},
+    members::tokens,
     orders::{
         file,
         volume::{group::Group, listing, moving},
     },
     outbox::write_requests,
-    planning::{placing, sealing},
+    planning::sealing,
     replication::{answering, calls, sync},
     viewing,
 };
@@ -68,12 +68,6 @@ impl Peer {
     #[must_use]
     pub fn sees_alive(&self, node: &NodeId) -> bool {
         self.known.nodes.presence.is_alive(node)
-    }
-
-    /// Whether this node polls only its membership protocol, because the other parts have nothing to do.
-    #[must_use]
-    pub fn is_idle(&self) -> bool {
-        self.idle_until.is_some()
     }
 
     /// Whether this node was asked to stop.
@@ -208,55 +202,6 @@ impl Peer {
             self.known.placing.input.clone(),
             self.known.placing.plan.clone(),
         )
-    }
-
-    /// When to send the next [`Input::Tick`](super::Input::Tick) if there is no other input (monotonic).
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<Duration> {
-        if let Some(until) = self.idle_until {
-            let membership = self.known.nodes.membership.next_deadline();
-            return Some(membership.map_or(until, |at| at.min(until)));
-        }
-        self.deadlines().into_iter().filter_map(|(_, at)| at).min()
-    }
-
-    /// The name of each part, and when it next has something to do (monotonic).
-    #[must_use]
-    pub fn deadlines(&self) -> [(&'static str, Option<Duration>); 20] {
-        [
-            ("membership", self.known.nodes.membership.next_deadline()),
-            ("presence", self.known.nodes.presence_due),
-            (
-                "announce",
-                self.known
-                    .nodes
-                    .presence
-                    .next_announce(|node| swim::may_announce_to(&self.known.desired, node)),
-            ),
-            (
-                "apart",
-                self.known.contact.apart_deadline(&self.known.clock),
-            ),
-            (
-                "company",
-                self.known.contact.company_deadline(&self.known.config),
-            ),
-            ("partitions", self.known.contact.partitions_deadline()),
-            ("placing", placing::placing_deadline(&self.known)),
-            ("running", self.running.next_deadline(&self.known)),
-            ("sealing", self.sealing.deadline()),
-            ("publishing", self.out.publisher.deadline()),
-            ("sync", self.sync.deadline()),
-            ("calls", self.calls.deadline()),
-            ("write concern", self.waiting_writes.deadline()),
-            ("disk", self.out.disk.deadline()),
-            ("stopping", self.known.life.stopping_deadline()),
-            ("purging", Some(self.purging.deadline())),
-            ("endorsing", self.endorsing.deadline()),
-            ("evicting", Some(self.members.evicting.deadline())),
-            ("tokens", self.members.tokens.deadline()),
-            ("leases", self.leases.deadline()),
-        ]
     }
 
     /// Whether [`Self::view`] shows the cluster's state. It does not right after a start, or while this node fetches

@@ -102,7 +102,7 @@ impl Peer {
             |limit: Duration| now.monotonic + limit * peer.out.rng.random_range(0..1_000) / 1_000;
         peer.purging.begin_at(soon(purging::INTERVAL));
         peer.members.evicting.begin_at(soon(evicting::INTERVAL));
-        peer.settle();
+        peer.poll_all();
         peer
     }
 }

@@ -33,8 +33,9 @@ pub struct Recorder {
     orders: BTreeMap<(String, u64), (u64, u64)>,
     /// The numbers that replace the fingerprints of task templates.
     templates: BTreeMap<u64, u64>,
-    /// The time of the last page, and of the last [`Event::Clock`].
-    times_ms: (u64, u64),
+    last_page_ms: u64,
+    /// The time of the last [`Event::Clock`].
+    last_clock_ms: u64,
     lines: Vec<u8>,
     bytes_left: u64,
     is_full: bool,
@@ -52,7 +53,8 @@ impl Recorder {
             trusted: Vec::new(),
             orders: BTreeMap::new(),
             templates: BTreeMap::new(),
-            times_ms: (0, 0),
+            last_page_ms: 0,
+            last_clock_ms: 0,
             lines: Vec::new(),
             bytes_left: bytes_max.min(BYTES_MAX).saturating_sub(LAST_LINE_BYTES),
             is_full: false,
@@ -122,9 +124,9 @@ impl Recorder {
             self.add_note(at_ms, node, note);
         }
         self.sources.insert(node, source);
-        self.times_ms.0 = now_ms;
-        if now_ms >= self.times_ms.1 + CLOCK_EVERY_MS {
-            self.times_ms.1 = now_ms;
+        self.last_page_ms = now_ms;
+        if now_ms >= self.last_clock_ms + CLOCK_EVERY_MS {
+            self.last_clock_ms = now_ms;
             self.add(now_ms, node, Event::Clock);
         }
     }
@@ -167,7 +169,7 @@ impl Recorder {
     /// Records that the rest of a node's journal will never be fetched.
     fn add_unread(&mut self, node: NodeId) {
         if let Some(count @ 1..) = self.sources.get(&node).map(|source| source.unread) {
-            self.add(self.times_ms.0, node, Event::Gap { count });
+            self.add(self.last_page_ms, node, Event::Gap { count });
         }
     }
 
@@ -221,7 +223,7 @@ impl Recorder {
     /// The time of the last page, since the beginning.
     #[must_use]
     pub const fn last_page_at(&self) -> Duration {
-        Duration::from_millis(self.times_ms.0)
+        Duration::from_millis(self.last_page_ms)
     }
 
     /// Takes the new lines of the file.
@@ -235,13 +237,13 @@ impl Recorder {
         for node in self.sources.keys().copied().collect::<Vec<_>>() {
             self.add_unread(node);
         }
-        let unheard_ms = millis(now).saturating_sub(self.times_ms.0);
+        let unheard_ms = millis(now).saturating_sub(self.last_page_ms);
         let last = match self.is_full {
             true => Event::Full,
             false => Event::End { unheard_ms },
         };
         (self.is_full, self.bytes_left) = (false, LAST_LINE_BYTES);
-        self.add(self.times_ms.0, self.first_node, last);
+        self.add(self.last_page_ms, self.first_node, last);
         self.lines
     }
 }

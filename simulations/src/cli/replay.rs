@@ -128,7 +128,7 @@ pub(crate) fn run(args: &ReplayArgs) -> ExitCode {
     }
     listen(args, Duration::ZERO);
     match &args.plan {
-        Some(plan) => plan_runs::replay(plan, seed, &args.settings),
+        Some(plan) => plan_runs::run_and_print(plan, seed, &args.settings),
         None => replay_fuzz(args, seed),
     }
 }

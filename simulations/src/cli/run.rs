@@ -95,7 +95,7 @@ pub(crate) fn run(args: &RunArgs) -> ExitCode {
             Err(error) => refuse(&error),
         };
     }
-    replay(&args.plan, args.seed, &args.settings)
+    run_and_print(&args.plan, args.seed, &args.settings)
 }
 
 /// The last line of the output, from the stored run. `None` if the run failed or was stopped.
@@ -113,7 +113,11 @@ fn trace_of(kept: &str, seed: u64) -> Option<String> {
 }
 
 /// Runs a plan once and shows the measures.
-pub(crate) fn replay(plan: &Path, seed: u64, settings: &[(String, toml::Value)]) -> ExitCode {
+pub(crate) fn run_and_print(
+    plan: &Path,
+    seed: u64,
+    settings: &[(String, toml::Value)],
+) -> ExitCode {
     match run_once(plan, seed, settings) {
         Ok(status) => status,
         Err(error) => refuse(&error),

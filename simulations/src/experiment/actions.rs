@@ -9,7 +9,7 @@ use shoal_scheduler::{
 use super::{Watch, link_faults};
 use crate::{
     World,
-    plan::{FaultKind, FaultPlan, Plan, ServicePlan, Turn, Which},
+    plan::{FaultKind, FaultPlan, Plan, PowerChange, ServicePlan, Which},
 };
 
 /// A fault that has happened and has not ended.
@@ -38,20 +38,23 @@ pub(super) fn deploy(world: &mut World, service: &ServicePlan, nodes: usize, wat
 }
 
 /// Switches a machine off or on, as the plan's trace of machines says.
-pub(super) fn turn(world: &mut World, turn: Turn, watch: &mut Watch) {
-    let is_off = !world.machines[turn.machine].has_agent();
-    if turn.is_up && is_off {
-        world.boot(turn.machine);
+pub(super) fn change_power(world: &mut World, change: PowerChange, watch: &mut Watch) {
+    let is_off = !world.machines[change.machine].has_agent();
+    if change.is_up && is_off {
+        world.boot(change.machine);
+        watch.detection.record_recovery(
+            world,
+            change.machine,
+            FaultKind::Crash,
+            std::iter::empty(),
+        );
+    } else if !change.is_up && !is_off {
         watch
             .detection
-            .record_recovery(world, turn.machine, FaultKind::Crash, std::iter::empty());
-    } else if !turn.is_up && !is_off {
-        watch
-            .detection
-            .record_fault(world, turn.machine, FaultKind::Crash);
-        world.cut_power(turn.machine);
-        watch.stability.record_faults(&[turn.machine]);
-        watch.availability.record_fault(world, turn.machine);
+            .record_fault(world, change.machine, FaultKind::Crash);
+        world.cut_power(change.machine);
+        watch.stability.record_faults(&[change.machine]);
+        watch.availability.record_fault(world, change.machine);
     }
 }
 

@@ -1,5 +1,5 @@
-//! Measures how fast nodes detect that a machine died, and how often they believe that a healthy machine is dead (an
-//! error).
+//! Measures how fast nodes detect that a machine died, and how often they believe that a healthy machine is dead (a
+//! false removal).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,25 +21,26 @@ struct Death {
     noticed: Vec<Duration>,
 }
 
-/// All deaths, and the number of errors.
+/// All deaths, and the number of false removals.
 #[derive(Debug, Default)]
 pub(super) struct Detection {
     deaths: BTreeMap<usize, Death>,
-    over: Vec<Death>,
+    /// The deaths of machines that have returned.
+    earlier_deaths: Vec<Death>,
     /// Machines with a fault, each with the time until which nodes may believe that the machine is dead. The time is
     /// `None` while the fault lasts.
-    unwell: BTreeMap<usize, Option<Duration>>,
+    excused_until: BTreeMap<usize, Option<Duration>>,
     false_removals: u64,
 }
 
 impl Detection {
-    /// Records that a fault hits a machine. While the machine is off, frozen, slow or cut off, errors about it and
-    /// errors by it don't count. Faults of its disk, clock, address or links excuse no errors.
+    /// Records that a fault hits a machine. While the machine is off, frozen, slow or cut off, false removals of it
+    /// and by it don't count. Faults of its disk, clock, address or links are no excuse.
     pub(super) fn record_fault(&mut self, world: &World, machine: usize, kind: FaultKind) {
-        if !excuses_errors(kind) {
+        if !is_excuse(kind) {
             return;
         }
-        self.unwell.insert(machine, None);
+        self.excused_until.insert(machine, None);
         let dies = matches!(kind, FaultKind::Crash | FaultKind::Kill | FaultKind::Wipe);
         if !dies || !world.machines[machine].has_agent() {
             return;
@@ -57,12 +58,13 @@ impl Detection {
             unaware,
             noticed: Vec::new(),
         };
-        self.over.extend(self.deaths.insert(machine, death));
+        self.earlier_deaths
+            .extend(self.deaths.insert(machine, death));
     }
 
     /// Records that a partition has cut these machines off from the others.
     pub(super) fn record_partition(&mut self, machines: &[usize]) {
-        self.unwell
+        self.excused_until
             .extend(machines.iter().map(|machine| (*machine, None)));
     }
 
@@ -76,11 +78,11 @@ impl Detection {
     ) {
         use FaultKind as Kind;
         if matches!(kind, Kind::Crash | Kind::Kill | Kind::Leave | Kind::Wipe) {
-            self.over.extend(self.deaths.remove(&machine));
+            self.earlier_deaths.extend(self.deaths.remove(&machine));
         }
-        if excuses_errors(kind)
-            && !others.any(excuses_errors)
-            && let Some(until) = self.unwell.get_mut(&machine)
+        if is_excuse(kind)
+            && !others.any(is_excuse)
+            && let Some(until) = self.excused_until.get_mut(&machine)
         {
             *until = Some(world.now() + AFTERMATH);
         }
@@ -96,12 +98,12 @@ impl Detection {
             }
             return;
         }
-        let is_excused = |machine: &usize| match self.unwell.get(machine) {
+        let is_excused = |machine: &usize| match self.excused_until.get(machine) {
             Some(None) => true,
             Some(Some(until)) => world.now() < *until,
             None => false,
         };
-        // Errors about a machine with a fault don't count, nor errors by it.
+        // False removals of a machine with a fault don't count, nor those by it.
         let is_running = world.machines[notice.about].has_agent();
         if is_running && !is_excused(&notice.about) && !is_excused(&notice.by) {
             self.false_removals += 1;
@@ -110,7 +112,7 @@ impl Detection {
 
     /// Reports the times from each death until the first node and until all nodes noticed it.
     pub(super) fn detections(&mut self, measured: &mut Measured) {
-        self.over
+        self.earlier_deaths
             .extend(std::mem::take(&mut self.deaths).into_values());
         let seconds = |time: &Duration| time.as_secs_f64();
         let first = self
@@ -118,19 +120,22 @@ impl Detection {
             .iter()
             .filter_map(|death| death.noticed.iter().min());
         let first: Vec<f64> = first.map(seconds).collect();
-        let known_to_all = self.over.iter().filter(|death| death.unaware.is_empty());
+        let known_to_all = self
+            .earlier_deaths
+            .iter()
+            .filter(|death| death.unaware.is_empty());
         let all = known_to_all.filter_map(|death| death.noticed.iter().max());
         let all: Vec<f64> = all.map(seconds).collect();
-        measured.measure("deaths", self.over.len() as f64);
+        measured.measure("deaths", self.earlier_deaths.len() as f64);
         measured.measure(
             "deaths_not_known_to_all",
-            (self.over.len() - all.len()) as f64,
+            (self.earlier_deaths.len() - all.len()) as f64,
         );
         measured.series("first_detected_s", first);
         measured.series("all_detected_s", all);
     }
 
-    /// Reports the number of errors, in total and per hour of a node.
+    /// Reports the number of false removals, in total and per hour of a node.
     pub(super) fn false_removals(&self, measured: &mut Measured, node_hours: f64) {
         measured.measure("false_removals", self.false_removals as f64);
         let rate = self.false_removals as f64 / node_hours;
@@ -138,8 +143,8 @@ impl Detection {
     }
 }
 
-/// Whether errors about a machine with this fault, and errors by it, don't count.
-const fn excuses_errors(kind: FaultKind) -> bool {
+/// Whether false removals of a machine with this fault, and those by it, don't count.
+const fn is_excuse(kind: FaultKind) -> bool {
     use FaultKind as Kind;
     !matches!(
         kind,

@@ -62,8 +62,8 @@ impl<'a> Timeline<'a> {
         for (place, fault) in plan.faults.iter().enumerate() {
             timeline.plan_strike(begin + fault.at.0, place, 0);
         }
-        for (place, turn) in plan.churn.trace.0.iter().enumerate() {
-            timeline.plan_act(begin + turn.at, Act::Churn(place));
+        for (place, change) in plan.churn.trace.0.iter().enumerate() {
+            timeline.plan_act(begin + change.at, Act::Churn(place));
         }
         timeline
     }
@@ -111,7 +111,7 @@ impl<'a> Timeline<'a> {
                     self.repeat(place, number, due);
                 }
                 Act::Churn(place) => {
-                    actions::turn(world, self.plan.churn.trace.0[place], watch);
+                    actions::change_power(world, self.plan.churn.trace.0[place], watch);
                 }
                 Act::Mend(key) => self.mend(world, watch, key, at),
             }

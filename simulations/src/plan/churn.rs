@@ -23,7 +23,7 @@ pub struct ChurnPlan {
 
 /// A machine that is switched off or on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Turn {
+pub struct PowerChange {
     /// The time since the end of the warm-up.
     pub at: Duration,
     /// The number of the machine, from 0.
@@ -34,33 +34,33 @@ pub struct Turn {
 
 /// The lines of a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Trace(pub Vec<Turn>);
+pub struct Trace(pub Vec<PowerChange>);
 
 impl std::str::FromStr for Trace {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut turns: Vec<Turn> = Vec::new();
+        let mut changes: Vec<PowerChange> = Vec::new();
         for (number, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            if turns.len() >= LINES_MAX {
+            if changes.len() >= LINES_MAX {
                 return Err(format!("the trace has more than {LINES_MAX} lines"));
             }
             let wrong = |what: &str| format!("line {} of the trace ({line:?}): {what}", number + 1);
-            let turn = turn(line).map_err(|what| wrong(&what))?;
-            if turns.last().is_some_and(|last| last.at > turn.at) {
+            let change = parse_line(line).map_err(|what| wrong(&what))?;
+            if changes.last().is_some_and(|last| last.at > change.at) {
                 return Err(wrong("its time is before that of the line above"));
             }
-            turns.push(turn);
+            changes.push(change);
         }
-        Ok(Self(turns))
+        Ok(Self(changes))
     }
 }
 
-fn turn(line: &str) -> Result<Turn, String> {
+fn parse_line(line: &str) -> Result<PowerChange, String> {
     let fields: Vec<&str> = line.split(',').map(str::trim).collect();
     let [seconds, machine, what] = fields[..] else {
         return Err("it must have the form SECONDS, MACHINE, up or down".to_owned());
@@ -77,7 +77,7 @@ fn turn(line: &str) -> Result<Turn, String> {
         "down" => false,
         other => return Err(format!("{other:?} is neither up nor down")),
     };
-    Ok(Turn { at, machine, is_up })
+    Ok(PowerChange { at, machine, is_up })
 }
 
 impl<'de> Deserialize<'de> for Trace {
@@ -93,11 +93,15 @@ impl ChurnPlan {
     /// # Errors
     /// If the trace names a machine that does not exist.
     pub(super) fn check(&self, machines: usize) -> Result<(), String> {
-        let strange = self.trace.0.iter().find(|turn| turn.machine >= machines);
+        let strange = self
+            .trace
+            .0
+            .iter()
+            .find(|change| change.machine >= machines);
         match strange {
-            Some(turn) => Err(format!(
+            Some(change) => Err(format!(
                 "churn: the trace names machine {}, but there are only {machines} machines",
-                turn.machine + 1
+                change.machine + 1
             )),
             None => Ok(()),
         }
@@ -113,7 +117,7 @@ mod tests {
         let trace: Trace = "# t, machine, what\n1.5, 2, down\n\n30, 2, up\n"
             .parse()
             .unwrap();
-        let back = Turn {
+        let back = PowerChange {
             at: Duration::from_secs(30),
             machine: 1,
             is_up: true,

@@ -26,7 +26,7 @@ use std::{collections::BTreeSet, time::Duration};
 use serde::Deserialize;
 
 pub use self::{
-    churn::{ChurnPlan, Trace, Turn},
+    churn::{ChurnPlan, PowerChange, Trace},
     failures::FailuresPlan,
     faults::{Each, FaultKind, FaultPlan, ServicePlan, Which},
     figures::FigurePlan,

@@ -51,7 +51,7 @@ pub struct Protocol {
     pub hold_down: Option<Time>,
     /// How long the root digests of two nodes must differ before they sync. `lan` 150 ms, `edge` 1 s.
     pub sync_delay: Option<Time>,
-    /// How often a node compares member lists with another node while members change. `lan` 5 s, `edge` 20 s.
+    /// The mean time between comparisons of member lists. It grows while no member changes. `lan` 5 s, `edge` 20 s.
     pub member_sync_interval: Option<Time>,
     /// How long a node waits for the answer to a question. `lan` 5 s, `edge` 20 s.
     pub question_timeout: Option<Time>,

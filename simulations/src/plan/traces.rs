@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{PlacementPlan, Plan, PlanError, Turn};
+use super::{PlacementPlan, Plan, PlanError, PowerChange};
 use crate::{
     placement::Packing,
     traces::{Library, Outage},
@@ -55,9 +55,9 @@ impl Plan {
         let mut plan = Cow::Borrowed(self);
         for outage in self.outages(seed)? {
             let machine = outage.machine;
-            let turns = [(outage.from, false), (outage.until, true)];
-            let turns = turns.map(|(at, is_up)| Turn { at, machine, is_up });
-            plan.to_mut().churn.trace.0.extend(turns);
+            let changes = [(outage.from, false), (outage.until, true)];
+            let changes = changes.map(|(at, is_up)| PowerChange { at, machine, is_up });
+            plan.to_mut().churn.trace.0.extend(changes);
         }
         Ok(plan)
     }

@@ -16,9 +16,6 @@ use shoal_scheduler::peer::Timing;
 
 use super::agent::{Agent, Message, Start, Turn, Way};
 
-/// After a member has changed, a node compares its list with another node's within this time.
-const COMPARE_SOON: Duration = Duration::from_secs(1);
-
 /// The steps of an exchange of member lists.
 enum Exchange {
     Digest(u64),
@@ -145,7 +142,9 @@ impl MembershipAlone {
                 _ => continue,
             };
             turn.noticed.push((machine_of(id), is_alive));
-            self.next_compare = self.next_compare.min(turn.now + COMPARE_SOON);
+            self.next_compare = self
+                .next_compare
+                .min(turn.now + Timing::MEMBER_SYNC_AFTER_CHANGE);
         }
     }
 }

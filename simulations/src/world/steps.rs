@@ -162,7 +162,9 @@ impl World {
                 .machines
                 .iter()
                 .filter_map(|machine| machine.peer.as_ref());
-            let waits: Vec<_> = peers.map(|peer| peer.deadlines()).collect();
+            let waits: Vec<_> = peers
+                .map(|peer| (peer.next_deadline(), peer.deadlines()))
+                .collect();
             panic!(
                 "too many events at {:?}; the deadlines of the agents are {waits:#?}",
                 self.now

@@ -15,7 +15,7 @@ use super::calls::{Calls, Purpose};
 use crate::{
     gossip::{BucketLeaves, Heartbeat, Question, compare_with},
     peer::{
-        Config, Knowledge, Outbox,
+        Config, Knowledge, Outbox, Timing,
         knowledge::{Desired, Nodes},
         outbox::rumours,
     },
@@ -105,7 +105,7 @@ impl Sync {
         self.may_hold_absent = true;
         self.next_members = self
             .next_members
-            .min(now.saturating_add(Duration::from_secs(1)));
+            .min(now.saturating_add(Timing::MEMBER_SYNC_AFTER_CHANGE));
     }
 
     pub(crate) fn under_way(&self) -> usize {

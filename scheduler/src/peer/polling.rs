@@ -1,9 +1,11 @@
-//! Lets the parts of a peer react to an input.
+//! Polls the parts of a peer after an input, and says when the next poll is due.
 //!
 //! Most inputs are probes, their answers and their timers, and concern only the membership protocol. If no other part
 //! reacts to such an input, the node is idle. It then stops polling the other parts, until one of their deadlines comes
-//! or there is news. So [`Peer::deadlines`] must contain every deadline of every part. And `may_be_idle` must
+//! or there is news. So [`Peer::deadlines`] must contain every deadline of these parts. And `may_be_idle` must
 //! return false while a part needs to see every packet. For example, voters and holders of leases are never idle.
+
+use std::time::Duration;
 
 use super::{
     Effect, Peer,
@@ -13,18 +15,18 @@ use super::{
 
 impl Peer {
     /// Lets each part react to the changes.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn poll_all(&mut self) {
         self.idle_until = None;
         self.poll_presence();
         self.poll_membership();
         self.poll_other_parts();
     }
 
-    /// Like [`Self::settle`], after a tick or a datagram. Has the same effects, but is faster on an idle node.
-    pub(super) fn settle_unless_idle(&mut self) {
+    /// Like [`Self::poll_all`], after a tick or a datagram. Has the same effects, but is faster on an idle node.
+    pub(super) fn poll_unless_idle(&mut self) {
         match self.idle_until {
-            None => self.settle_and_note_idleness(),
-            Some(until) if until <= self.known.clock.now.monotonic => self.settle(),
+            None => self.poll_all_and_note_idleness(),
+            Some(until) if until <= self.known.clock.now.monotonic => self.poll_all(),
             Some(_) => {
                 if self.poll_membership() || !self.sync.has_nothing_planned() {
                     self.idle_until = None;
@@ -34,18 +36,14 @@ impl Peer {
         }
     }
 
-    fn settle_and_note_idleness(&mut self) {
+    fn poll_all_and_note_idleness(&mut self) {
         let revision = self.known.revision_for_view();
-        self.settle();
+        self.poll_all();
         let is_datagram = |effect: &Effect| matches!(effect, Effect::Datagram { .. });
         let has_reacted =
             self.known.revision_for_view() != revision || !self.out.effects.iter().all(is_datagram);
         if !has_reacted && self.may_be_idle() {
-            let others = self
-                .deadlines()
-                .into_iter()
-                .filter(|(part, _)| *part != "membership");
-            self.idle_until = others.filter_map(|(_, at)| at).min();
+            self.idle_until = self.next_deadline_of_others();
         }
     }
 
@@ -120,5 +118,61 @@ impl Peer {
         self.give_up_unsent_calls();
         self.known.nodes.presence_due = self.known.nodes.presence.deadline(now);
         self.known.note_knowing();
+    }
+
+    /// Whether this node polls only its membership protocol, because the other parts have nothing to do.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.idle_until.is_some()
+    }
+
+    /// When to send the next [`Input::Tick`](super::Input::Tick) if there is no other input (monotonic).
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Duration> {
+        let membership = self.known.nodes.membership.next_deadline();
+        let others = self.idle_until.or_else(|| self.next_deadline_of_others());
+        membership.into_iter().chain(others).min()
+    }
+
+    fn next_deadline_of_others(&self) -> Option<Duration> {
+        self.deadlines().into_iter().filter_map(|(_, at)| at).min()
+    }
+
+    /// The name of each part except the membership protocol, and when it next has something to do (monotonic).
+    #[must_use]
+    pub fn deadlines(&self) -> [(&'static str, Option<Duration>); 19] {
+        [
+            ("presence", self.known.nodes.presence_due),
+            (
+                "announce",
+                self.known
+                    .nodes
+                    .presence
+                    .next_announce(|node| swim::may_announce_to(&self.known.desired, node)),
+            ),
+            (
+                "apart",
+                self.known.contact.apart_deadline(&self.known.clock),
+            ),
+            (
+                "company",
+                self.known.contact.company_deadline(&self.known.config),
+            ),
+            ("partitions", self.known.contact.partitions_deadline()),
+            ("placing", placing::placing_deadline(&self.known)),
+            ("running", self.running.next_deadline(&self.known)),
+            ("sealing", self.sealing.deadline()),
+            ("publishing", self.out.publisher.deadline()),
+            ("sync", self.sync.deadline()),
+            ("calls", self.calls.deadline()),
+            ("write concern", self.waiting_writes.deadline()),
+            ("disk", self.out.disk.deadline()),
+            ("stopping", self.known.life.stopping_deadline()),
+            ("purging", Some(self.purging.deadline())),
+            ("endorsing", self.endorsing.deadline()),
+            ("evicting", Some(self.members.evicting.deadline())),
+            ("tokens", self.members.tokens.deadline()),
+            ("leases", self.leases.deadline()),
+        ]
     }
 }
