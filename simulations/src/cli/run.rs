@@ -82,7 +82,7 @@ pub(crate) fn setting(text: &str) -> Result<(String, toml::Value), String> {
 pub(crate) fn run(args: &RunArgs) -> ExitCode {
     if let Some(out) = &args.out {
         let loaded = plans::load(&args.plan)
-            .and_then(|(name, text)| planned(&args.plan, (&name, &text), &args.settings, false, 1));
+            .and_then(|(name, text)| planned(&args.plan, (&name, &text), &args.settings, None));
         return match loaded {
             Ok(planned) => {
                 let status = sweep_into(&planned, Options::new(out, vec![args.seed]));
@@ -135,7 +135,7 @@ fn run_once(
     settings: &[(String, toml::Value)],
 ) -> Result<ExitCode, String> {
     let (name, text) = plans::load(plan)?;
-    let planned = planned(plan, (&name, &text), settings, false, 1)?;
+    let planned = planned(plan, (&name, &text), settings, None)?;
     let (table, _) = PlanText::parse(&text).map_err(|error| error.to_string())?;
     let plan = table.with(settings).map_err(|error| error.to_string())?;
     say(&format!("{name}: {}", plan.title));
@@ -161,18 +161,19 @@ fn run_once(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the plan and its traces, and checks that the free memory suffices for this many runs at the same time.
+/// Reads the plan and its traces, and checks that the free memory suffices for the runs that happen at the same time.
 fn planned(
     plan: &Path,
     (name, text): (&str, &str),
     settings: &[(String, toml::Value)],
-    is_sweep: bool,
-    jobs: usize,
+    sweep: Option<&Options>,
 ) -> Result<Planned, String> {
-    let planned = Planned::new(name, text, settings, is_sweep)
+    let planned = Planned::new(name, text, settings, sweep.is_some())
         .and_then(|planned| planned.read_traces(plans::folder(plan)))
         .map_err(|error| format!("plan {name}: {error}"))?;
     let (bytes, machines) = planned.largest();
+    let points = planned.points().len();
+    let jobs = sweep.map_or(1, |sweep| sweep.jobs.min(points * sweep.seeds.len()));
     let needed = bytes as f64 * jobs as f64;
     let gib = |bytes: f64| bytes / f64::from(1 << 30);
     let (runs, need, fewer) = match jobs {
@@ -220,7 +221,7 @@ fn sweep_one(plan: &Path, args: &SweepArgs) -> ExitCode {
     }
     let mut options = Options::new(out, seeds.collect());
     options.jobs = args.jobs.map_or(options.jobs, usize::from);
-    match planned(plan, (&name, &text), &args.settings, true, options.jobs) {
+    match planned(plan, (&name, &text), &args.settings, Some(&options)) {
         Ok(planned) => sweep_into(&planned, options),
         Err(error) => refuse(&error),
     }

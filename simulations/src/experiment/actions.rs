@@ -39,8 +39,7 @@ pub(super) fn deploy(world: &mut World, service: &ServicePlan, nodes: usize, wat
 
 /// Switches a machine off or on, as the plan's trace of machines says.
 pub(super) fn change_power(world: &mut World, change: PowerChange, watch: &mut Watch) {
-    let is_off = !world.machines[change.machine].has_agent();
-    if change.is_up && is_off {
+    if change.is_up && !world.machines[change.machine].has_agent() {
         world.boot(change.machine);
         watch.detection.record_recovery(
             world,
@@ -48,10 +47,11 @@ pub(super) fn change_power(world: &mut World, change: PowerChange, watch: &mut W
             FaultKind::Crash,
             std::iter::empty(),
         );
-    } else if !change.is_up && !is_off {
+    } else if !change.is_up {
         watch
             .detection
             .record_fault(world, change.machine, FaultKind::Crash);
+        world.thaw(change.machine);
         world.cut_power(change.machine);
         watch.stability.record_faults(&[change.machine]);
         watch.availability.record_fault(world, change.machine);
@@ -91,6 +91,9 @@ pub(super) fn strike(
 
 fn strike_one(world: &mut World, fault: &FaultPlan, machine: usize, rng: &mut impl Rng) {
     use FaultKind as Kind;
+    if matches!(fault.kind, Kind::Crash | Kind::Wipe | Kind::Pause) {
+        world.thaw(machine);
+    }
     match fault.kind {
         Kind::Crash => {
             world.cut_power(machine);
@@ -103,7 +106,7 @@ fn strike_one(world: &mut World, fault: &FaultPlan, machine: usize, rng: &mut im
             .links
             .stall(machine, world.now() + fault.lasts.unwrap_or_default().0),
         Kind::Move => world.move_address(machine),
-        Kind::Join => join(world, machine, rng),
+        Kind::Join => join(world, machine, |members| rng.random_range(0..members)),
         Kind::Wipe => world.wipe(machine),
         Kind::Remove => {
             let node = world.machines[machine].id();
@@ -165,21 +168,19 @@ fn mend_one(world: &mut World, kind: FaultKind, machine: usize, same: Option<&Fa
         Kind::Slow => {
             world.machines[machine].work = same.and_then(|one| one.work).unwrap_or_default().0;
         }
-        Kind::Wipe => {
-            if let Some(by) = world.running().first() {
-                world.ask_to_join(machine, *by);
-            }
-        }
+        Kind::Wipe => join(world, machine, |_| 0),
         Kind::FullDisk => world.machines[machine].disk.is_full = same.is_some(),
         _ => {}
     }
 }
 
-fn join(world: &mut World, machine: usize, rng: &mut impl Rng) {
-    let running = world.running();
-    if !running.is_empty() {
-        let by = running[rng.random_range(0..running.len())];
-        world.ask_to_join(machine, by);
+/// Asks a running member without a NAT to admit the machine. `choose` gets the number of these members, and returns a
+/// lower number.
+pub(super) fn join(world: &mut World, machine: usize, choose: impl FnOnce(usize) -> usize) {
+    let mut members = world.running();
+    members.retain(|member| !world.machines[*member].is_behind_nat);
+    if !members.is_empty() {
+        world.ask_to_join(machine, members[choose(members.len())]);
     }
 }
 

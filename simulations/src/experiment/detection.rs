@@ -42,6 +42,11 @@ impl Detection {
         }
         self.excused_until.insert(machine, None);
         let dies = matches!(kind, FaultKind::Crash | FaultKind::Kill | FaultKind::Wipe);
+        if dies || matches!(kind, FaultKind::Leave | FaultKind::Remove) {
+            for death in self.deaths.values_mut() {
+                death.unaware.remove(&machine);
+            }
+        }
         if !dies || !world.machines[machine].has_agent() {
             return;
         }
@@ -50,9 +55,6 @@ impl Detection {
             .into_iter()
             .filter(|one| *one != machine)
             .collect();
-        for death in self.deaths.values_mut() {
-            death.unaware.remove(&machine);
-        }
         let death = Death {
             at: world.now(),
             unaware,
@@ -116,7 +118,7 @@ impl Detection {
             .extend(std::mem::take(&mut self.deaths).into_values());
         let seconds = |time: &Duration| time.as_secs_f64();
         let first = self
-            .over
+            .earlier_deaths
             .iter()
             .filter_map(|death| death.noticed.iter().min());
         let first: Vec<f64> = first.map(seconds).collect();

@@ -5,7 +5,7 @@
 use crate::{
     World,
     links::Link,
-    plan::{FaultKind as Kind, FaultPlan, LossPlan, Plan},
+    plan::{FaultKind as Kind, FaultPlan, LatencyPlan, Plan},
 };
 
 /// Applies a fault to the links of these machines. Other kinds of faults change nothing here.
@@ -15,7 +15,7 @@ pub(super) fn apply(world: &mut World, fault: &FaultPlan, machines: &[usize]) {
     let pairs = machines
         .iter()
         .flat_map(|machine| all.iter().map(move |other| (*machine, *other)));
-    let link = disturbed(&links.link, fault);
+    let worsen = |link: &mut Link| disturb(link, fault);
     match fault.kind {
         Kind::Partition => {
             let others = all.iter().copied().filter(|one| !machines.contains(one));
@@ -24,11 +24,12 @@ pub(super) fn apply(world: &mut World, fault: &FaultPlan, machines: &[usize]) {
         Kind::Isolate => links.partition(machines, &all),
         Kind::Mute => pairs.for_each(|(machine, to)| links.cut_one_way(machine, to)),
         Kind::Deaf => pairs.for_each(|(machine, from)| links.cut_one_way(from, machine)),
-        Kind::Uplinks => pairs.for_each(|(machine, to)| links.set(machine, to, link.clone())),
-        Kind::MachineLinks => machines
-            .iter()
-            .for_each(|one| links.set_all_of(*one, &link)),
-        Kind::Links => links.link = link,
+        Kind::Uplinks => pairs.for_each(|(machine, to)| links.change(machine, to, worsen)),
+        Kind::MachineLinks => pairs.for_each(|(machine, other)| {
+            links.change(machine, other, worsen);
+            links.change(other, machine, worsen);
+        }),
+        Kind::Links => links.change_all(worsen),
         _ => {}
     }
 }
@@ -41,16 +42,13 @@ pub(super) fn reset(world: &mut World, plan: &Plan) {
     world.links.link = plan.links.build().unwrap_or_default();
 }
 
-/// The link with the loss and latency of the fault.
-fn disturbed(link: &Link, fault: &FaultPlan) -> Link {
-    let latency = fault.latency.as_ref().map(|latency| latency.build());
-    Link {
-        loss: fault.loss.as_ref().map_or(link.loss, LossPlan::build),
-        // Reading the plan has refused every invalid latency.
-        latency: match latency {
-            Some(Ok(latency)) => latency,
-            _ => link.latency.clone(),
-        },
-        ..link.clone()
+/// Gives the link the loss or the latency of the fault. Its other settings stay.
+fn disturb(link: &mut Link, fault: &FaultPlan) {
+    if let Some(loss) = &fault.loss {
+        link.loss = loss.build();
+    }
+    // Reading the plan has refused every invalid latency.
+    if let Some(Ok(latency)) = fault.latency.as_ref().map(LatencyPlan::build) {
+        link.latency = latency;
     }
 }

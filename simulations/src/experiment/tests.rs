@@ -100,6 +100,15 @@ fn a_setting_that_would_be_ignored_or_fail_later_is_refused_at_once() {
         ("'sweep.vary' = { 'cluster.nodes' = [] }", "has no values"),
         ("'sweep.seeds' = 0", "at least 1"),
         ("'faults.0.kind' = 'join'", "cluster.outside"),
+        ("'faults.0.machines' = []", "the list is empty"),
+        (
+            "cluster = { nodes = 100, outside = 2 }\nfaults = [{ kind = 'join', machines = '10 %' }]",
+            "rounds to no machine",
+        ),
+        (
+            "faults = [{ kind = 'crash', jitter = '2 s', every = '1 s', repeat = 1 }]",
+            "must not be longer than `every`",
+        ),
         ("'faults.0.kind' = 'wipe'", "only shoal supports"),
         (
             "comparisons = [{ axis = 'cluster.system', base = 'shoal', other = 'foca' }]",
@@ -161,6 +170,34 @@ fn a_machine_joins_for_each_repetition() {
         "#,
     );
     assert_eq!(running, [0, 1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn machines_join_although_members_are_behind_nats_or_cut_off_at_first() {
+    let running = running_after(
+        r#"
+        title = "joining with obstacles"
+        duration = "30 s"
+        measure = ["traffic"]
+        cluster = { nodes = 4, outside = 3, behind_nat = "100 %" }
+        faults = [
+            { kind = "isolate", machines = [1], lasts = "5 s" },
+            { kind = "join", machines = "100 %", at = "1 s" },
+            { kind = "wipe", machines = [2], at = "1 s", lasts = "1 s" },
+        ]
+        "#,
+    );
+    assert_eq!(running, [0, 1, 2, 3, 4, 5, 6]);
+}
+
+#[test]
+fn a_sweep_is_valid_if_its_combinations_are() {
+    let plan = "title = 'short suspicions'
+        duration = '1 s'
+        measure = ['detection']
+        cluster.nodes = 3
+        sweep.vary = { 'protocol.suspicion' = ['300 ms'], 'protocol.asleep_after' = ['100 ms'] }";
+    Planned::new("short", plan, &[], true).unwrap();
 }
 
 /// Leaving takes at least 0.3 s, because the agent sends its last messages.

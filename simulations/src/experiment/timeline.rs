@@ -8,15 +8,22 @@ use std::{
 
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
+use shoal_membership::NodeId;
 
 use super::{
     Watch,
     actions::{self, ActiveFault},
 };
-use crate::{World, plan::Plan, streams};
+use crate::{
+    World,
+    plan::{FaultKind, Plan},
+    streams,
+};
 
 /// If a machine should start again but is still leaving, how long to wait before the next look.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// A machine whose join has not succeeded after this time asks again.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An action of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +37,9 @@ pub(super) enum Act {
     Churn(usize),
     /// Ends the active fault with this key.
     Mend(u64),
+    /// Asks the next member to admit this machine, unless it has joined or has another id by now. The last number
+    /// counts the attempts.
+    RetryJoin(usize, NodeId, usize),
 }
 
 /// All actions that are still to come.
@@ -100,6 +110,11 @@ impl<'a> Timeline<'a> {
             let Some(Reverse((at, _, act))) = self.acts.pop() else {
                 return;
             };
+            if let Act::RetryJoin(machine, id, _) = act
+                && (world.machines[machine].is_member || world.machines[machine].id() != id)
+            {
+                continue;
+            }
             self.last_change = Some(at);
             match act {
                 Act::Deploy(place) => {
@@ -114,6 +129,10 @@ impl<'a> Timeline<'a> {
                     actions::change_power(world, self.plan.churn.trace.0[place], watch);
                 }
                 Act::Mend(key) => self.mend(world, watch, key, at),
+                Act::RetryJoin(machine, _, attempts) => {
+                    actions::join(world, machine, |members| attempts % members);
+                    self.plan_retries(world, &[machine], attempts + 1);
+                }
             }
         }
     }
@@ -127,6 +146,9 @@ impl<'a> Timeline<'a> {
     ) {
         let fault = &self.plan.faults[place];
         let machines = actions::strike(world, self.plan, fault, number, &mut self.rng, watch);
+        if fault.kind == FaultKind::Join {
+            self.plan_retries(world, &machines, 1);
+        }
         self.strikes += 1;
         self.active
             .insert(self.strikes, ActiveFault { fault, machines });
@@ -149,6 +171,17 @@ impl<'a> Timeline<'a> {
         }
         let others: Vec<_> = self.active.values().collect();
         actions::mend(world, self.plan, &ended, &others, watch);
+        if fault.kind == FaultKind::Wipe {
+            self.plan_retries(world, &ended.machines, 1);
+        }
+    }
+
+    /// Plans the next attempt of these machines to join. Rivals need no admission.
+    fn plan_retries(&mut self, world: &World, machines: &[usize], attempts: usize) {
+        for &machine in machines.iter().filter(|_| !world.has_rival()) {
+            let retry = Act::RetryJoin(machine, world.machines[machine].id(), attempts);
+            self.plan_act(world.now() + JOIN_TIMEOUT, retry);
+        }
     }
 
     fn repeat(&mut self, place: usize, number: u32, due: Duration) {

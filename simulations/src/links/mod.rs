@@ -81,18 +81,16 @@ impl Links {
         self.special.insert((from, to), link);
     }
 
-    /// Gives all links of a machine a behaviour of their own, in both directions.
-    pub fn set_all_of(&mut self, machine: usize, link: &Link) {
-        for other in (0..self.states.len()).filter(|other| *other != machine) {
-            self.set(machine, other, link.clone());
-            self.set(other, machine, link.clone());
-        }
+    /// Changes the current behaviour of one direction of a link.
+    pub fn change(&mut self, from: usize, to: usize, change: impl Fn(&mut Link)) {
+        let own = self.special.entry((from, to));
+        change(own.or_insert_with(|| self.link.clone()));
     }
 
-    /// Gives all links of a machine the common behaviour again.
-    pub fn unset_all_of(&mut self, machine: usize) {
-        self.special
-            .retain(|(from, to), _| *from != machine && *to != machine);
+    /// Changes the current behaviour of all links.
+    pub fn change_all(&mut self, change: impl Fn(&mut Link)) {
+        change(&mut self.link);
+        self.special.values_mut().for_each(change);
     }
 
     /// Cuts all links between the two groups, in both directions.
@@ -347,19 +345,15 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_can_have_worse_links_than_the_others() {
+    fn one_direction_of_a_link_can_be_worse_than_all_others() {
         let mut links = Links::new(3, 3);
-        let dead = Link {
-            loss: Loss::Independent(1.0),
-            ..Link::default()
-        };
-        links.set_all_of(1, &dead);
+        links.change(1, 0, |link| link.loss = Loss::Independent(1.0));
         let reaches = |links: &mut Links| {
             [(0, 1), (1, 0), (1, 2), (0, 2), (2, 0)]
                 .map(|(from, to)| links.datagram(from, to, 1, Duration::ZERO)[0].is_some())
         };
-        assert_eq!(reaches(&mut links), [false, false, false, true, true]);
-        links.unset_all_of(1);
+        assert_eq!(reaches(&mut links), [true, false, true, true, true]);
+        links.reset();
         assert_eq!(reaches(&mut links), [true; 5]);
     }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use shoal_scheduler::spec::ServiceSpec;
 
 use super::{
-    sections::{LatencyPlan, LossPlan},
+    sections::{Cluster, LatencyPlan, LossPlan},
     units::{Share, Time},
 };
 
@@ -183,11 +183,11 @@ const fn any_one() -> Which {
 }
 
 impl FaultPlan {
-    /// Checks that the settings fit the kind of fault, this number of machines, and the duration of the run.
+    /// Checks that the settings fit the kind of fault, the cluster, and the duration of the run.
     ///
     /// # Errors
     /// If a setting is missing, out of range, or does not fit the kind.
-    pub fn check(&self, machines: usize, duration: Time) -> Result<(), String> {
+    pub fn check(&self, cluster: &Cluster, duration: Time) -> Result<(), String> {
         use FaultKind as Kind;
         let kind = self.kind;
         if self.at.0 >= duration.0 {
@@ -200,6 +200,9 @@ impl FaultPlan {
             return Err(
                 "`repeat` needs the setting `every`, the time between two repetitions".to_owned(),
             );
+        }
+        if self.repeat > 0 && self.every.is_some_and(|every| self.jitter.0 > every.0) {
+            return Err("jitter: must not be longer than `every`".to_owned());
         }
         if self.repeat > REPETITIONS_MAX {
             return Err(format!("repeat must be at most {REPETITIONS_MAX}"));
@@ -230,23 +233,41 @@ impl FaultPlan {
                     .to_owned(),
             );
         }
-        match &self.machines {
-            Which::Count(0) => Err("machines: must be at least 1".to_owned()),
-            Which::Count(count) if *count > machines => Err(format!(
+        // A share of joining machines is a share of those that are not members.
+        let pool = if kind == Kind::Join {
+            cluster.outside
+        } else {
+            cluster.nodes + cluster.outside
+        };
+        if pool == 0 {
+            return Err("no machine can join: set cluster.outside".to_owned());
+        }
+        self.machines.check(cluster.nodes + cluster.outside, pool)
+    }
+}
+
+impl Which {
+    /// Checks this choice among all `machines`. A share refers to the `pool`.
+    fn check(&self, machines: usize, pool: usize) -> Result<(), String> {
+        match self {
+            Self::Count(0) => Err("machines: must be at least 1".to_owned()),
+            Self::Count(count) if *count > machines => Err(format!(
                 "machines: {count} are too many: there are only {machines} machines"
             )),
-            Which::Share(share) if share.0 > 0.0 && share.0 * (machines as f64) < 0.5 => {
-                Err(format!(
-                    "machines: this share of {machines} machines rounds to no machine: use a larger share, or a number"
-                ))
+            Self::Share(share) if share.0 > 0.0 && share.0 * (pool as f64) < 0.5 => Err(format!(
+                "machines: this share of {pool} machines rounds to no machine: use a larger share, or a number"
+            )),
+            Self::Listed(listed) if listed.is_empty() => {
+                Err("machines: the list is empty: name at least one machine".to_owned())
             }
-            Which::Listed(listed) => match listed.iter().find(|one| !(1..=machines).contains(*one))
-            {
-                Some(one) => Err(format!(
-                    "machines: there is no machine {one}, only 1 to {machines}"
-                )),
-                None => Ok(()),
-            },
+            Self::Listed(listed) => {
+                match listed.iter().find(|one| !(1..=machines).contains(*one)) {
+                    Some(one) => Err(format!(
+                        "machines: there is no machine {one}, only 1 to {machines}"
+                    )),
+                    None => Ok(()),
+                }
+            }
             _ => Ok(()),
         }
     }

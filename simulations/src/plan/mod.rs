@@ -168,13 +168,8 @@ impl Plan {
             .map_err(PlanError::new)?;
         for (place, fault) in self.faults.iter().enumerate() {
             fault
-                .check(machines, self.duration)
+                .check(&self.cluster, self.duration)
                 .map_err(|error| PlanError::new(format!("faults.{place}: {error}")))?;
-            if fault.kind == FaultKind::Join && machines == self.cluster.nodes {
-                return Err(PlanError::new(format!(
-                    "faults.{place}: no machine can join: set cluster.outside"
-                )));
-            }
             if let Some(latency) = &fault.latency {
                 latency.build().map_err(PlanError::new)?;
             }

@@ -6,6 +6,9 @@ use serde::Deserialize;
 
 use crate::results::Point;
 
+/// The maximum number of combinations of a sweep.
+const POINTS_MAX: usize = 10_000;
+
 /// A point of a sweep, and the fields of the plan that are set for it.
 pub type PointSettings = (Point, Vec<(String, toml::Value)>);
 
@@ -33,6 +36,12 @@ impl SweepPlan {
     pub(super) fn check(&self) -> Result<(), String> {
         if self.seeds == Some(0) {
             return Err("sweep.seeds: must be at least 1".to_owned());
+        }
+        let lengths = self.vary.values().map(Vec::len);
+        if lengths.fold(1, usize::saturating_mul) > POINTS_MAX {
+            return Err(format!(
+                "sweep.vary: there are more than {POINTS_MAX} combinations: vary fewer keys or values"
+            ));
         }
         match self.vary.iter().find(|(_, values)| values.is_empty()) {
             Some((key, _)) => Err(format!(

@@ -66,6 +66,9 @@ fn errors_of_a_plan_name_the_line_and_the_reason() {
     assert!(many.contains("100000"), "{many}");
     let axis = refused(|text| text.replace("[5, 9]", "[5, \"nine\"]"));
     assert!(axis.contains("cluster.nodes = \"nine\""), "{axis}");
+    let values = format!("{:?}", [5; 10_001]);
+    let points = refused(|text| text.replace("[5, 9]", &values));
+    assert!(points.contains("combinations"), "{points}");
     let quantile = refused(|text| text.replace("p100", "p10"));
     assert!(quantile.contains("p100"), "{quantile}");
     let kind = refused(|text| text.replace("\"crash\"", "\"crush\""));

@@ -43,10 +43,8 @@ impl PlanText {
             figure.check().map_err(wrong)?;
         }
         check_comparisons(&plan)?;
-        for axis in plan.sweep.axes() {
-            for value in &axis.values {
-                text.with(&[(axis.key.clone(), value.clone())])?;
-            }
+        for point in plan.sweep.points() {
+            text.with(&point)?;
         }
         Ok((text, plan))
     }

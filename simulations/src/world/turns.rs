@@ -25,6 +25,14 @@ impl Machine {
 }
 
 impl World {
+    /// Ends a [freeze](Self::freeze) early.
+    pub(crate) fn thaw(&mut self, index: usize) {
+        if self.machines[index].frozen_until > self.now {
+            self.machines[index].frozen_until = self.now;
+            self.plan_turn(index);
+        }
+    }
+
     pub(super) fn postpone(&mut self, event: Event) {
         let machine = &mut self.machines[event.machine];
         let is_datagram = matches!(event.kind, EventKind::Arrive(Input::Datagram { .. }));
