@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Measured;
 use crate::{
-    World,
+    Machine, World,
     plan::{Measure, Plan},
 };
 
@@ -45,20 +45,21 @@ impl Agreement {
             self.since = None;
         }
         let running = world.running();
-        let mut stopped = (0..world.machines.len()).filter(|one| !world.machines[*one].has_agent());
+        let is_stopped = |machine: &Machine| machine.is_member && !machine.has_agent();
+        let mut stopped = (0..world.machines.len()).filter(|one| is_stopped(&world.machines[*one]));
         let is_seen = |machine: usize| running.iter().any(|by| world.all_see(&[*by], &[machine]));
         let agree =
             world.registries_agree() && world.all_see(&running, &running) && !stopped.any(is_seen);
         self.since = agree.then(|| self.since.unwrap_or(now));
     }
 
-    /// Reports the time. It is NaN if the nodes did not agree at the end.
+    /// Reports the time. It is NaN if the nodes did not agree at the end, or if nothing has happened.
     pub(super) fn conclude(&self, last_change: Option<Duration>, measured: &mut Measured) {
         if self.is_wanted {
-            let change = last_change.unwrap_or_default();
             let took = self
                 .since
-                .map(|since| since.saturating_sub(change).as_secs_f64());
+                .zip(last_change)
+                .map(|(since, change)| since.saturating_sub(change).as_secs_f64());
             measured.measure("converged_s", took.unwrap_or(f64::NAN));
         }
     }

@@ -101,6 +101,11 @@ fn a_setting_that_would_be_ignored_or_fail_later_is_refused_at_once() {
         ("'sweep.seeds' = 0", "at least 1"),
         ("'faults.0.kind' = 'join'", "cluster.outside"),
         ("'faults.0.machines' = []", "the list is empty"),
+        ("'protocol.sync_delay' = '0 s'", "at least 1 ms"),
+        (
+            "faults = [{ kind = 'links', machines = [2], loss = '1 %' }]",
+            "affects all machines",
+        ),
         (
             "cluster = { nodes = 100, outside = 2 }\nfaults = [{ kind = 'join', machines = '10 %' }]",
             "rounds to no machine",
@@ -188,6 +193,22 @@ fn machines_join_although_members_are_behind_nats_or_cut_off_at_first() {
         "#,
     );
     assert_eq!(running, [0, 1, 2, 3, 4, 5, 6]);
+}
+
+#[test]
+fn convergence_needs_a_change_but_no_machine_that_never_joined() {
+    let converged = |rest: &str| {
+        let plan = format!(
+            "title = 'convergence'
+            duration = '20 s'
+            measure = ['convergence']
+            cluster = {{ nodes = 3, outside = 1, system = 'managers' }}
+            {rest}"
+        );
+        measure(&record_of(&plan, 1), "converged_s")
+    };
+    assert!(converged("").is_nan());
+    assert!(converged("services = [{ name = 'web', replicas = 1 }]") < 1.0);
 }
 
 #[test]

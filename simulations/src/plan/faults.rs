@@ -233,6 +233,12 @@ impl FaultPlan {
                     .to_owned(),
             );
         }
+        if kind == Kind::Links && self.machines != any_one() {
+            return Err(
+                "the fault `links` affects all machines: remove `machines`, or use `machine-links`"
+                    .to_owned(),
+            );
+        }
         // A share of joining machines is a share of those that are not members.
         let pool = if kind == Kind::Join {
             cluster.outside

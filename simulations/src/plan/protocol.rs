@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use shoal_membership::Profile;
-use shoal_scheduler::placement::LoadCaps;
+use shoal_scheduler::{peer::Timing, placement::LoadCaps};
 
 use super::units::Time;
 
@@ -72,7 +72,7 @@ impl Protocol {
     /// Converts the section for the simulator, for a cluster with this number of nodes.
     ///
     /// # Errors
-    /// If times are 0 or contradict one another.
+    /// If times are too short or contradict one another.
     pub fn build(&self, profile: Profile, nodes: usize) -> Result<crate::Protocol, String> {
         let set = |field: &mut Duration, given: Option<Time>| {
             if let Some(Time(time)) = given {
@@ -96,33 +96,14 @@ impl Protocol {
         swim.local_health = self.local_health.unwrap_or(true);
         swim.ask_through_others = self.ask_through_others.unwrap_or(true);
         swim.confirm_suspicions = self.confirm_suspicions.unwrap_or(true);
-        let times = [
-            ("probe_period", swim.probe_period),
-            ("probe_timeout", swim.probe_timeout),
-            ("suspicion", swim.suspicion),
-            ("ask_every", swim.ask_every),
-            ("gossip_every", swim.gossip_every),
-            ("announce_every", swim.announce_every),
-            ("announce_to_down_every", swim.announce_to_down_every),
-            ("lateness_max", swim.lateness_max),
-            ("asleep_after", swim.asleep_after),
-        ];
-        if let Some((name, _)) = times.iter().find(|(_, time)| time.is_zero()) {
-            return Err(format!("protocol.{name}: may not be 0"));
-        }
-        if swim.probe_timeout >= swim.probe_period {
-            return Err("protocol.probe_timeout: must be less than probe_period".to_owned());
-        }
-        if swim.asleep_after >= swim.suspicion {
-            return Err("protocol.asleep_after: must be less than suspicion".to_owned());
-        }
-        let mut timing = shoal_scheduler::peer::Timing::of(profile);
+        let mut timing = Timing::of(profile);
         set(&mut timing.boot_grace, self.boot_grace);
         set(&mut timing.hold_down, self.hold_down);
         set(&mut timing.sync_delay, self.sync_delay);
         set(&mut timing.member_sync_interval, self.member_sync_interval);
         set(&mut timing.question_timeout, self.question_timeout);
         set(&mut timing.announce_delay, self.announce_delay);
+        check_times(&swim, &timing)?;
         Ok(crate::Protocol {
             timing,
             swim: Some(swim),
@@ -130,4 +111,34 @@ impl Protocol {
             load_caps: self.load_caps(),
         })
     }
+}
+
+fn check_times(swim: &shoal_membership::Config, timing: &Timing) -> Result<(), String> {
+    let times = [
+        ("probe_period", swim.probe_period),
+        ("probe_timeout", swim.probe_timeout),
+        ("suspicion", swim.suspicion),
+        ("ask_every", swim.ask_every),
+        ("gossip_every", swim.gossip_every),
+        ("announce_every", swim.announce_every),
+        ("announce_to_down_every", swim.announce_to_down_every),
+        ("lateness_max", swim.lateness_max),
+        ("asleep_after", swim.asleep_after),
+        ("sync_delay", timing.sync_delay),
+        ("member_sync_interval", timing.member_sync_interval),
+        ("question_timeout", timing.question_timeout),
+        ("announce_delay", timing.announce_delay),
+    ];
+    // With shorter times, the nodes' timers would fire so often that a run never ends.
+    let is_too_short = |time: &Duration| *time < Duration::from_millis(1);
+    if let Some((name, _)) = times.iter().find(|(_, time)| is_too_short(time)) {
+        return Err(format!("protocol.{name}: must be at least 1 ms"));
+    }
+    if swim.probe_timeout >= swim.probe_period {
+        return Err("protocol.probe_timeout: must be less than probe_period".to_owned());
+    }
+    if swim.asleep_after >= swim.suspicion {
+        return Err("protocol.asleep_after: must be less than suspicion".to_owned());
+    }
+    Ok(())
 }
