@@ -2,8 +2,9 @@
 //!
 //! Most inputs are probes, their answers and their timers, and concern only the membership protocol. If no other part
 //! reacts to such an input, the node is idle. It then stops polling the other parts, until one of their deadlines comes
-//! or there is news. So [`Peer::deadlines`] must contain every deadline of these parts. And `may_be_idle` must
-//! return false while a part needs to see every packet. For example, voters and holders of leases are never idle.
+//! or there is news. So [`Peer::deadlines_except_membership`] must contain every deadline of these parts. And
+//! `may_be_idle` must return false while a part needs to see every packet. For example, voters and holders of leases
+//! are never idle.
 
 use std::time::Duration;
 
@@ -135,12 +136,15 @@ impl Peer {
     }
 
     fn next_deadline_of_others(&self) -> Option<Duration> {
-        self.deadlines().into_iter().filter_map(|(_, at)| at).min()
+        self.deadlines_except_membership()
+            .into_iter()
+            .filter_map(|(_, at)| at)
+            .min()
     }
 
     /// The name of each part except the membership protocol, and when it next has something to do (monotonic).
     #[must_use]
-    pub fn deadlines(&self) -> [(&'static str, Option<Duration>); 19] {
+    pub fn deadlines_except_membership(&self) -> [(&'static str, Option<Duration>); 19] {
         [
             ("presence", self.known.nodes.presence_due),
             (

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::Measured;
+use super::{Measured, Timeline};
 use crate::{
     Machine, World,
     plan::{Measure, Plan},
@@ -34,12 +34,13 @@ impl Agreement {
     }
 
     /// Checks whether all nodes agree. Agreement from before the last action does not count.
-    pub(super) fn look(&mut self, world: &World, last_change: Option<Duration>) {
+    pub(super) fn look(&mut self, world: &World, timeline: &Timeline<'_>) {
         let now = world.now();
         if !self.is_wanted || now < self.looked_at + LOOK_EVERY {
             return;
         }
         self.looked_at = now;
+        let last_change = timeline.last_change();
         let is_old = |since: &Duration| last_change.is_some_and(|change| *since < change);
         if self.since.as_ref().is_some_and(is_old) {
             self.since = None;
@@ -48,8 +49,10 @@ impl Agreement {
         let is_stopped = |machine: &Machine| machine.is_member && !machine.has_agent();
         let mut stopped = (0..world.machines.len()).filter(|one| is_stopped(&world.machines[*one]));
         let is_seen = |machine: usize| running.iter().any(|by| world.all_see(&[*by], &[machine]));
-        let agree =
-            world.registries_agree() && world.all_see(&running, &running) && !stopped.any(is_seen);
+        let agree = world.registries_agree()
+            && world.all_see(&running, &running)
+            && !stopped.any(is_seen)
+            && !timeline.has_open_join(world);
         self.since = agree.then(|| self.since.unwrap_or(now));
     }
 

@@ -6,6 +6,8 @@ use std::{
     time::Duration,
 };
 
+use shoal_scheduler::peer::Peer;
+
 use super::Measured;
 use crate::{Notice, World, plan::FaultKind};
 
@@ -50,10 +52,16 @@ impl Detection {
         if !dies || !world.machines[machine].has_agent() {
             return;
         }
+        let is_leaving = |one: usize| {
+            world.machines[one]
+                .peer
+                .as_ref()
+                .is_some_and(Peer::is_stopping)
+        };
         let unaware: BTreeSet<usize> = world
             .running()
             .into_iter()
-            .filter(|one| *one != machine)
+            .filter(|one| *one != machine && !is_leaving(*one))
             .collect();
         let death = Death {
             at: world.now(),

@@ -124,7 +124,7 @@ pub fn run(plan: &Plan, seed: u64) -> Result<RunRecord, String> {
             .map_or(next, |at| at.min(next));
         watch.pass(&mut world, orders.next_at().map_or(next, |at| at.min(next)));
         orders.give(&mut world);
-        agreement.look(&world, timeline.last_change());
+        agreement.look(&world, &timeline);
         if world.now() < end {
             timeline.act(&mut world, &mut watch);
         }

@@ -179,20 +179,23 @@ fn a_machine_joins_for_each_repetition() {
 
 #[test]
 fn machines_join_although_members_are_behind_nats_or_cut_off_at_first() {
-    let running = running_after(
-        r#"
+    let plan = r#"
         title = "joining with obstacles"
         duration = "30 s"
-        measure = ["traffic"]
+        measure = ["convergence"]
         cluster = { nodes = 4, outside = 3, behind_nat = "100 %" }
         faults = [
             { kind = "isolate", machines = [1], lasts = "5 s" },
             { kind = "join", machines = "100 %", at = "1 s" },
             { kind = "wipe", machines = [2], at = "1 s", lasts = "1 s" },
         ]
-        "#,
+    "#;
+    assert_eq!(running_after(plan), [0, 1, 2, 3, 4, 5, 6]);
+    let converged = measure(&record_of(plan, 1), "converged_s");
+    assert!(
+        converged > 7.0,
+        "the links return at 5 s, and the last retry is at 12 s: {converged}"
     );
-    assert_eq!(running, [0, 1, 2, 3, 4, 5, 6]);
 }
 
 #[test]

@@ -37,9 +37,24 @@ pub(super) enum Act {
     Churn(usize),
     /// Ends the active fault with this key.
     Mend(u64),
-    /// Asks the next member to admit this machine, unless it has joined or has another id by now. The last number
-    /// counts the attempts.
-    RetryJoin(usize, NodeId, usize),
+    /// Asks the next member to admit a machine, if its join is still open.
+    RetryJoin(Join),
+}
+
+/// A machine that has asked to join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Join {
+    machine: usize,
+    /// A wipe gives the machine another id, and so cancels this join.
+    id: NodeId,
+    attempts: usize,
+}
+
+impl Join {
+    fn is_open(self, world: &World) -> bool {
+        let machine = &world.machines[self.machine];
+        !machine.is_member && machine.id() == self.id
+    }
 }
 
 /// All actions that are still to come.
@@ -99,7 +114,13 @@ impl<'a> Timeline<'a> {
         self.acts.peek().map(|Reverse((at, ..))| *at)
     }
 
-    /// When the last action took place.
+    /// Whether a machine has asked to join, and is not a member yet.
+    pub(super) fn has_open_join(&self, world: &World) -> bool {
+        let mut acts = self.acts.iter().map(|Reverse((.., act))| act);
+        acts.any(|act| matches!(act, Act::RetryJoin(join) if join.is_open(world)))
+    }
+
+    /// When the last action other than a retry took place.
     pub(super) fn last_change(&self) -> Option<Duration> {
         self.last_change
     }
@@ -110,12 +131,9 @@ impl<'a> Timeline<'a> {
             let Some(Reverse((at, _, act))) = self.acts.pop() else {
                 return;
             };
-            if let Act::RetryJoin(machine, id, _) = act
-                && (world.machines[machine].is_member || world.machines[machine].id() != id)
-            {
-                continue;
+            if !matches!(act, Act::RetryJoin(_)) {
+                self.last_change = Some(at);
             }
-            self.last_change = Some(at);
             match act {
                 Act::Deploy(place) => {
                     let nodes = self.plan.cluster.nodes;
@@ -129,10 +147,11 @@ impl<'a> Timeline<'a> {
                     actions::change_power(world, self.plan.churn.trace.0[place], watch);
                 }
                 Act::Mend(key) => self.mend(world, watch, key, at),
-                Act::RetryJoin(machine, _, attempts) => {
-                    actions::join(world, machine, |members| attempts % members);
-                    self.plan_retries(world, &[machine], attempts + 1);
+                Act::RetryJoin(join) if join.is_open(world) => {
+                    actions::join(world, join.machine, |members| join.attempts % members);
+                    self.plan_retries(world, &[join.machine], join.attempts + 1);
                 }
+                Act::RetryJoin(_) => {}
             }
         }
     }
@@ -179,7 +198,12 @@ impl<'a> Timeline<'a> {
     /// Plans the next attempt of these machines to join. Rivals need no admission.
     fn plan_retries(&mut self, world: &World, machines: &[usize], attempts: usize) {
         for &machine in machines.iter().filter(|_| !world.has_rival()) {
-            let retry = Act::RetryJoin(machine, world.machines[machine].id(), attempts);
+            let id = world.machines[machine].id();
+            let retry = Act::RetryJoin(Join {
+                machine,
+                id,
+                attempts,
+            });
             self.plan_act(world.now() + JOIN_TIMEOUT, retry);
         }
     }

@@ -239,7 +239,6 @@ impl FaultPlan {
                     .to_owned(),
             );
         }
-        // A share of joining machines is a share of those that are not members.
         let pool = if kind == Kind::Join {
             cluster.outside
         } else {
@@ -253,12 +252,12 @@ impl FaultPlan {
 }
 
 impl Which {
-    /// Checks this choice among all `machines`. A share refers to the `pool`.
+    /// Checks this choice among all `machines`. A number or a share refers to the `pool` of machines that the fault can hit.
     fn check(&self, machines: usize, pool: usize) -> Result<(), String> {
         match self {
             Self::Count(0) => Err("machines: must be at least 1".to_owned()),
-            Self::Count(count) if *count > machines => Err(format!(
-                "machines: {count} are too many: there are only {machines} machines"
+            Self::Count(count) if *count > pool => Err(format!(
+                "machines: {count} are too many: this fault can hit only {pool} machines"
             )),
             Self::Share(share) if share.0 > 0.0 && share.0 * (pool as f64) < 0.5 => Err(format!(
                 "machines: this share of {pool} machines rounds to no machine: use a larger share, or a number"

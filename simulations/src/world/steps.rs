@@ -163,7 +163,7 @@ impl World {
                 .iter()
                 .filter_map(|machine| machine.peer.as_ref());
             let waits: Vec<_> = peers
-                .map(|peer| (peer.next_deadline(), peer.deadlines()))
+                .map(|peer| (peer.next_deadline(), peer.deadlines_except_membership()))
                 .collect();
             panic!(
                 "too many events at {:?}; the deadlines of the agents are {waits:#?}",

@@ -1,4 +1,4 @@
-//! Faults of an experiment may overlap. Neither the beginning nor the end of a fault undoes another one.
+//! Faults of an experiment may overlap. Only a pause is undone by another fault: by a power cut, or by a new pause.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -98,6 +98,15 @@ fn a_power_cut_or_a_new_pause_ends_a_pause() {
 
 #[test]
 fn a_node_that_leaves_need_not_learn_of_a_death() {
-    let record = run("{ kind = 'crash', machines = [1] }, { kind = 'leave', machines = [2] }");
-    assert_eq!(measure(&record, "deaths_not_known_to_all"), 0.0);
+    let (crash, leave) = (
+        "{ kind = 'crash', machines = [1] }",
+        "{ kind = 'leave', machines = [2] }",
+    );
+    for faults in [format!("{crash}, {leave}"), format!("{leave}, {crash}")] {
+        assert_eq!(
+            measure(&run(&faults), "deaths_not_known_to_all"),
+            0.0,
+            "{faults}"
+        );
+    }
 }
