@@ -22,9 +22,9 @@
 //! arguments, so each part can be read and tested without a [`Peer`]. A function that needs only one or two pieces of
 //! the knowledge takes these instead, for example the desired state and the clock.
 //!
-//! Six files connect the parts, as `impl Peer`: this one, `polling.rs` (lets the parts react to an input), `intake.rs`
-//! (processes new writes and records), `exchange.rs` (questions, answers and rumours), `reading.rs` (methods for the
-//! drivers) and `snapshot.rs` (a prepared initial state).
+//! Five files connect the parts, as `impl Peer`: this one, `polling.rs` (lets the parts react to an input), `intake.rs`
+//! (processes new writes and records), `exchange.rs` (questions, answers and rumours) and `reading.rs` (methods for
+//! the drivers).
 
 mod config;
 mod effect;
@@ -92,8 +92,6 @@ pub struct Peer {
     leases: Leases,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
-    /// While the node is idle: the next deadline of all parts except membership (monotonic). See `polling.rs`.
-    idle_until: Option<Duration>,
 }
 
 impl Peer {
@@ -103,6 +101,26 @@ impl Peer {
         let mut peer = Self::blank(config, &memory, None, now);
         peer.remember(memory);
         introducing::introduce(&peer.known.desired, &peer.known.config, &mut peer.out);
+        peer.poll_all();
+        peer
+    }
+
+    /// Starts a node as if it had been running for a long time, with the state in the snapshot. The snapshot must
+    /// include the node itself, and the other nodes must start from the same snapshot. Only the fields `author`,
+    /// `incarnation` and `silences` of `memory` are used. Periodic work starts at a random time within its interval.
+    #[must_use]
+    pub fn awake(config: Config, memory: &Memory, snapshot: &Snapshot, now: Now) -> Self {
+        let mut peer = Self::blank(config, memory, Some(&snapshot.members), now);
+        snapshot.restore(&mut peer.known, &mut peer.out, memory);
+        let interval = peer.known.config.timing.member_sync_interval;
+        let jitter = peer.out.rng.random_range(0..1_000);
+        peer.sync.assume_settled(interval, jitter, now.monotonic);
+        let mut soon =
+            |limit: Duration| now.monotonic + limit * peer.out.rng.random_range(0..1_000) / 1_000;
+        peer.purging.begin_at(soon(replication::purging::INTERVAL));
+        peer.members
+            .evicting
+            .begin_at(soon(members::evicting::INTERVAL));
         peer.poll_all();
         peer
     }
@@ -136,7 +154,6 @@ impl Peer {
             },
             leases,
             view_based_on: None,
-            idle_until: None,
         }
     }
 
@@ -272,7 +289,7 @@ impl Peer {
     /// The number of the first order that would be refused, counted from 0, and the reason.
     pub fn dry_run(&mut self, orders: Vec<Order>) -> Result<Vec<String>, (usize, OrderError)> {
         // A dry run writes to the knowledge, so poll all parts after the next input.
-        self.idle_until = None;
+        self.known.life.idle_until = None;
         dry_run::run(&mut self.known, &mut self.out, orders)
     }
 

@@ -17,7 +17,7 @@ use super::{
 impl Peer {
     /// Lets each part react to the changes.
     pub(super) fn poll_all(&mut self) {
-        self.idle_until = None;
+        self.known.life.idle_until = None;
         self.poll_presence();
         self.poll_membership();
         self.poll_other_parts();
@@ -25,12 +25,12 @@ impl Peer {
 
     /// Like [`Self::poll_all`], after a tick or a datagram. Has the same effects, but is faster on an idle node.
     pub(super) fn poll_unless_idle(&mut self) {
-        match self.idle_until {
+        match self.known.life.idle_until {
             None => self.poll_all_and_note_idleness(),
             Some(until) if until <= self.known.clock.now.monotonic => self.poll_all(),
             Some(_) => {
                 if self.poll_membership() || !self.sync.has_nothing_planned() {
-                    self.idle_until = None;
+                    self.known.life.idle_until = None;
                     self.poll_other_parts();
                 }
             }
@@ -44,7 +44,7 @@ impl Peer {
         let has_reacted =
             self.known.revision_for_view() != revision || !self.out.effects.iter().all(is_datagram);
         if !has_reacted && self.may_be_idle() {
-            self.idle_until = self.next_deadline_of_others();
+            self.known.life.idle_until = self.next_deadline_of_others();
         }
     }
 
@@ -124,14 +124,18 @@ impl Peer {
     /// Whether this node polls only its membership protocol, because the other parts have nothing to do.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.idle_until.is_some()
+        self.known.life.idle_until.is_some()
     }
 
     /// When to send the next [`Input::Tick`](super::Input::Tick) if there is no other input (monotonic).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Duration> {
         let membership = self.known.nodes.membership.next_deadline();
-        let others = self.idle_until.or_else(|| self.next_deadline_of_others());
+        let others = self
+            .known
+            .life
+            .idle_until
+            .or_else(|| self.next_deadline_of_others());
         membership.into_iter().chain(others).min()
     }
 

@@ -9,7 +9,7 @@ use std::{
 use shoal_membership::{Membership, NodeId, PublicKey};
 
 use super::{
-    Peer, Queue,
+    Peer, Queue, Snapshot,
     knowledge::desired::files::File,
     leases,
     members::tokens,
@@ -68,6 +68,12 @@ impl Peer {
     #[must_use]
     pub fn sees_alive(&self, node: &NodeId) -> bool {
         self.known.nodes.presence.is_alive(node)
+    }
+
+    /// A copy of this node's current state, from which other nodes can start.
+    #[must_use]
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot::of(&self.known)
     }
 
     /// Whether this node was asked to stop.

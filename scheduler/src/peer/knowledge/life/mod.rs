@@ -34,6 +34,8 @@ pub(crate) struct Life {
     pub(crate) stopping: Option<Stopping>,
     /// Whether this node leaves the cluster for good when it stops.
     pub(crate) leaves_cluster: bool,
+    /// While this node is idle: the next deadline of all parts except membership (monotonic). See `polling.rs`.
+    pub(crate) idle_until: Option<Duration>,
 }
 
 impl Life {
@@ -49,6 +51,7 @@ impl Life {
             is_settled: false,
             stopping: None,
             leaves_cluster: false,
+            idle_until: None,
         }
     }
 }
