@@ -64,7 +64,8 @@ fn a_paired_comparison_finds_a_difference_that_means_do_not_show() {
     let text = report::write(folder.path()).unwrap().summary;
     let compared = text
         .lines()
-        .find(|line| line.contains("on - off") && line.contains("detection_s"));
+        .skip_while(|line| !line.contains("on - off"))
+        .find(|line| line.contains("detection_s"));
     let compared = compared.unwrap();
     assert!(
         compared.contains("-0.2") && compared.contains("excludes 0"),
