@@ -125,8 +125,8 @@ impl Drop for Lasting {
 }
 
 /// The traffic of a service on one node since its agent started.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 pub struct Traffic {
     /// The service.
     #[serde(rename = "ServiceID")]

@@ -11,8 +11,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use serde_json::{Value, json, value::RawValue};
+use serde_json::{json, value::RawValue};
 use shoal_api_types::field_case::as_docker_writes;
+use shoal_api_types::objects::{Created, File, FileContents, Version};
 use shoal_host::entropy;
 use shoal_scheduler::{
     order::{NewFile, Order, OrderError},
@@ -96,21 +97,27 @@ fn all(view: &ClusterView, kind: FileKind) -> &BTreeMap<FileId, FileView> {
     }
 }
 
-fn object(kind: FileKind, file: &FileView) -> Value {
-    let mut spec = json!({ "Name": file.spec.name, "Labels": file.spec.labels });
-    if let Some(templating) = &file.spec.templating {
-        spec["Templating"] = json!(templating);
+fn object(kind: FileKind, file: &FileView) -> File {
+    let contents = file.contents.as_ref().filter(|_| kind == FileKind::Config);
+    let spec = FileContents {
+        name: file.spec.name.clone(),
+        labels: file.spec.labels.clone(),
+        templating: file.spec.templating.clone(),
+        data: contents
+            .map(|contents| BASE64.encode(contents.bytes()))
+            .unwrap_or_default(),
+        ..Default::default()
+    };
+    File {
+        id: file.id.to_string(),
+        version: Version {
+            index: file.version,
+        },
+        created_at: rfc3339(file.created_at),
+        updated_at: rfc3339(file.updated_at),
+        spec: json!(spec).into(),
+        readers: None,
     }
-    if let (FileKind::Config, Some(contents)) = (kind, &file.contents) {
-        spec["Data"] = json!(BASE64.encode(contents.bytes()));
-    }
-    json!({
-        "ID": file.id.to_string(),
-        "Version": { "Index": file.version },
-        "CreatedAt": rfc3339(file.created_at),
-        "UpdatedAt": rfc3339(file.updated_at),
-        "Spec": spec,
-    })
 }
 
 fn list(kind: FileKind, handle: &Handle, parameters: &Parameters) -> Result<Response, ApiError> {
@@ -124,7 +131,7 @@ fn list(kind: FileKind, handle: &Handle, parameters: &Parameters) -> Result<Resp
             && filters.labels("label", &file.spec.labels)
     };
     let files = all(&view, kind).values().filter(matches);
-    let files: Vec<Value> = files.map(|file| object(kind, file)).collect();
+    let files: Vec<File> = files.map(|file| object(kind, file)).collect();
     body::json(&files)
 }
 
@@ -133,9 +140,8 @@ fn inspect(kind: FileKind, handle: &Handle, id: &str) -> Result<Response, ApiErr
     let file = lookup::file(&view, kind, id, Purpose::Read)?;
     let mut object = object(kind, file);
     if kind == FileKind::Secret {
-        // Not in Docker's API: the nodes that can decrypt the secret.
         let readers = file.readers.iter().map(ToString::to_string);
-        object["Readers"] = json!(readers.collect::<Vec<_>>());
+        object.readers = Some(readers.collect());
     }
     body::json(&object)
 }
@@ -197,7 +203,9 @@ async fn create(
     let id = new.id;
     let receipt = carry_out(handle, Order::CreateFile(Box::new(new)), concern).await?;
     until_seen(handle, |view| all(view, kind).contains_key(&id)).await;
-    let answer = body::json(&json!({ "ID": receipt.id }))?;
+    let answer = body::json(&Created {
+        id: receipt.id.clone(),
+    })?;
     Ok((StatusCode::CREATED, receipt_headers(&receipt), answer).into_response())
 }
 

@@ -9,7 +9,8 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{delete, get, post},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
+use shoal_api_types::objects::{Me, NamespaceQuota, User};
 use shoal_scheduler::{
     access::{Grant, Kind, Verb},
     order::Order,
@@ -81,9 +82,15 @@ async fn me(State(handle): State<Handle>) -> Result<Response, ApiError> {
         .nodes
         .get(&view.this_node)
         .and_then(|node| Some(node.addresses.first()?.ip()));
-    body::json(
-        &json!({ "NodeKeys": keys, "Address": address, "Grant": grant, "Cluster": view.cluster.to_string(), "Node": agent.hostname, "IsLocked": view.people.grants.is_locked(), "TlsPort": agent.tls_port }),
-    )
+    body::json(&Me {
+        node_keys: keys,
+        address,
+        grant: grant.cloned(),
+        cluster: view.cluster.to_string(),
+        node: agent.hostname.clone(),
+        is_locked: view.people.grants.is_locked(),
+        tls_port: agent.tls_port,
+    })
 }
 
 async fn people(State(handle): State<Handle>) -> Result<Response, ApiError> {
@@ -96,9 +103,10 @@ async fn people(State(handle): State<Handle>) -> Result<Response, ApiError> {
             .filter(|(_, grant, _)| own.is_none_or(|own| grant.namespace == own)),
     );
     all.sort_by_key(|(_, grant, at)| (&grant.name, &grant.namespace, *at));
-    let objects = all.into_iter().map(
-        |(_, grant, at)| json!({ "Grant": grant, "CreatedAt": rfc3339(Duration::from_millis(at)) }),
-    );
+    let objects = all.into_iter().map(|(_, grant, at)| User {
+        grant: Grant::clone(grant),
+        created_at: rfc3339(Duration::from_millis(at)),
+    });
     body::json(&Vec::from_iter(objects))
 }
 
@@ -112,10 +120,15 @@ async fn add_person(
 
 async fn quotas(State(handle): State<Handle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
-    let objects =
-        view.people.quotas.iter().map(
-            |(name, (quota, used))| json!({ "Namespace": name, "Quota": quota, "Used": used }),
-        );
+    let objects = view
+        .people
+        .quotas
+        .iter()
+        .map(|(name, (quota, used))| NamespaceQuota {
+            namespace: name.clone(),
+            quota: *quota,
+            used: *used,
+        });
     body::json(&Vec::from_iter(objects))
 }
 

@@ -1,61 +1,63 @@
 //! Names the machines on which ports of services are closed, for example because another program uses them, and says
 //! what is wrong with websites.
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Node, Service};
+use shoal_client::error::CliError;
+use shoal_scheduler::spec::{Protocol, PublishMode};
 use shoal_scheduler::spec::{SITE_PORTS, ServiceSpec};
 
 use super::{format::words::harmless, session::Session};
 
 /// Prints on which machines ports of these services are closed, and what is wrong with their websites. The list of tasks
 /// is not enough: every machine opens the ports, also without a task of the service, and the list cuts long texts.
-pub(super) async fn print(session: &mut Session, services: &[Value]) -> Result<(), CliError> {
+pub(super) async fn print(session: &mut Session, services: &[Service]) -> Result<(), CliError> {
     if services.iter().all(|service| ports(service).is_empty()) {
         return Ok(());
     }
-    let nodes: Vec<Value> = session.client.get("/nodes").await?;
+    let nodes: Vec<Node> = session.client.get("/nodes").await?;
     for service in services {
         for line in closed_ports(service, &nodes) {
             session.out.note(&harmless(&line))?;
         }
-        for trouble in service.texts("/Shoal/SiteTroubles") {
-            let line = format!("{}: {trouble}", service.text("/Spec/Name"));
+        for trouble in service.shoal.iter().flat_map(|own| &own.site_troubles) {
+            let line = format!("{}: {trouble}", service.spec.name);
             session.out.note(&harmless(&line))?;
         }
     }
     Ok(())
 }
 
-fn key(port: &Value) -> (u64, String) {
-    let protocol = port.text("/Protocol").to_owned();
-    (port.number("/PublishedPort"), protocol)
-}
-
 /// The ports that every machine opens for a service: those that it publishes, and those of its websites.
-fn ports(service: &Value) -> Vec<(u64, String)> {
-    let published = service.list("/Endpoint/Ports").iter();
-    let published = published.filter(|port| port.text("/PublishMode") != "host");
+fn ports(service: &Service) -> Vec<(u16, Protocol)> {
+    let published = service.endpoint.ports.iter();
+    let published = published.filter(|port| port.publish_mode != PublishMode::Host);
     let of_sites = SITE_PORTS.into_iter().filter(|_| has_sites(service));
-    let of_sites = of_sites.map(|port| (u64::from(port), "tcp".to_owned()));
-    published.map(key).chain(of_sites).collect()
+    let of_sites = of_sites.map(|port| (port, Protocol::Tcp));
+    published
+        .map(|port| (port.published_port, port.protocol))
+        .chain(of_sites)
+        .collect()
 }
 
 /// Whether a service has websites.
-pub(super) fn has_sites(service: &Value) -> bool {
-    let host = format!("/Spec/Labels/{}", ServiceSpec::HOST_LABEL);
-    !service.text(&host).is_empty()
+pub(super) fn has_sites(service: &Service) -> bool {
+    service
+        .spec
+        .labels
+        .get(ServiceSpec::HOST_LABEL)
+        .is_some_and(|hosts| !hosts.is_empty())
 }
 
-fn closed_ports(service: &Value, nodes: &[Value]) -> Vec<String> {
-    let name = service.text("/Spec/Name");
+fn closed_ports(service: &Service, nodes: &[Node]) -> Vec<String> {
+    let name = service.spec.name.as_str();
     let ports = ports(service);
     let mut closed = Vec::new();
     for node in nodes {
-        let host = node.text("/Description/Hostname");
-        for trouble in node.list("/Shoal/PortTroubles") {
-            let (port, protocol) = key(trouble);
-            if ports.contains(&(port, protocol.clone())) {
-                let error = trouble.text("/Error");
+        let host = node.description.hostname.as_str();
+        for trouble in node.shoal.iter().flat_map(|own| &own.port_troubles) {
+            let (port, protocol) = (trouble.published_port, trouble.protocol);
+            if ports.contains(&(port, protocol)) {
+                let error = trouble.error.as_str();
                 closed.push(format!(
                     "{name}: port {port}/{protocol} is closed on {host}: {error}"
                 ));
@@ -68,6 +70,8 @@ fn closed_ports(service: &Value, nodes: &[Value]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+
+    use shoal_samples::typed;
 
     use super::*;
 
@@ -87,12 +91,12 @@ mod tests {
             }),
         ];
         assert_eq!(
-            closed_ports(&service, &nodes),
+            closed_ports(&typed(&service), &typed::<Vec<_>>(&nodes)),
             ["app_web: port 8090/tcp is closed on pi-2: it is in use"]
         );
         let site = json!({"Spec": {"Name": "blog", "Labels": {"shoal.host": "a.org"}}});
         assert_eq!(
-            closed_ports(&site, &nodes),
+            closed_ports(&typed(&site), &typed::<Vec<_>>(&nodes)),
             ["blog: port 80/tcp is closed on pi-2: it is in use"]
         );
     }

@@ -4,7 +4,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Conflict, Node, Service, Spec};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use super::{
@@ -75,29 +76,22 @@ pub(crate) async fn run(session: &mut Session, command: ConflictsCommand) -> Res
     }
 }
 
-fn conflicting_changes(service: &Value) -> &[Value] {
-    let others = service
-        .pointer("/Shoal/Conflicts")
-        .and_then(Value::as_array);
-    others.map_or(&[], Vec::as_slice)
-}
-
-fn is_removal(write: &Value) -> bool {
-    write.get("Removed") == Some(&Value::Bool(true))
+fn conflicting_changes(service: &Service) -> &[Conflict] {
+    service.shoal.as_ref().map_or(&[], |own| &own.conflicts)
 }
 
 /// The name of the node that made a change, or its id if the node is unknown.
-fn author<'a>(write: &'a Value, nodes: &'a [Value]) -> &'a str {
-    let id = write.text("/Author");
-    let node = nodes.iter().find(|node| node.text("/ID") == id);
-    node.map_or(id, |node| node.text("/Description/Hostname"))
+fn author<'a>(write: &'a Conflict, nodes: &'a [Node]) -> &'a str {
+    let id = write.author.as_str();
+    let node = nodes.iter().find(|node| node.id == id);
+    node.map_or(id, |node| node.description.hostname.as_str())
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
     // The other changes are shown as they were written, too.
     let target = Target::new("/services").with("as-written", true);
-    let services: Vec<Value> = session.client.get(&target).await?;
-    let nodes: Vec<Value> = session.client.get("/nodes").await?;
+    let services: Vec<Service> = session.client.get(&target).await?;
+    let nodes: Vec<Node> = session.client.get("/nodes").await?;
     let now = (session.now)();
     let mut rows = Vec::new();
     for service in services
@@ -105,18 +99,22 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
         .filter(|service| !conflicting_changes(service).is_empty())
     {
         for (number, write) in (1..).zip(conflicting_changes(service)) {
-            let what = match is_removal(write) {
+            let what = match write.removed {
                 true => "removal".to_owned(),
                 false => {
-                    let count = differences(service.get("Spec"), write.get("Spec")).len();
+                    let count = differences(
+                        Some(service.spec.json()),
+                        write.spec.as_ref().map(Spec::json),
+                    )
+                    .len();
                     counted(&count.to_string(), "difference")
                 }
             };
             rows.push(row([
-                ("Service", service.text("/Spec/Name").to_owned()),
+                ("Service", service.spec.name.clone()),
                 ("Number", number.to_string()),
                 ("Author", author(write, &nodes).to_owned()),
-                ("Written", ago(write.text("/WrittenAt"), now)),
+                ("Written", ago(&write.written_at, now)),
                 ("What", what),
             ]));
         }
@@ -124,11 +122,11 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
     args.print(&mut session.out, &LAYOUT, rows)
 }
 
-async fn find(session: &Session, name: &str) -> Result<Value, CliError> {
+async fn find(session: &Session, name: &str) -> Result<Service, CliError> {
     let target = Target::new("/services")
         .segment(name)
         .with("as-written", true);
-    let service: Value = session.client.get(&target).await?;
+    let service: Service = session.client.get(&target).await?;
     match conflicting_changes(&service).is_empty() {
         true => Err(CliError::failed(format!("service {name} has no conflict"))),
         false => Ok(service),
@@ -137,16 +135,19 @@ async fn find(session: &Session, name: &str) -> Result<Value, CliError> {
 
 async fn show(session: &mut Session, args: &ShowArgs) -> Result<(), CliError> {
     let service = find(session, &args.service).await?;
-    let nodes: Vec<Value> = session.client.get("/nodes").await?;
+    let nodes: Vec<Node> = session.client.get("/nodes").await?;
     for (number, write) in (1..).zip(conflicting_changes(&service)) {
         let author = harmless(author(write, &nodes));
-        let at = write.text("/WrittenAt");
+        let at = write.written_at.as_str();
         session.out.line(&format!("{number}: by {author}, {at}"))?;
-        if is_removal(write) {
+        if write.removed {
             session.out.line("  the service was removed")?;
             continue;
         }
-        let found = differences(service.get("Spec"), write.get("Spec"));
+        let found = differences(
+            Some(service.spec.json()),
+            write.spec.as_ref().map(Spec::json),
+        );
         for (path, shown, other) in found.iter().take(DIFFERENCES_MAX) {
             session.out.line(&format!(
                 "  {path}: {shown} in the current version, {other} in this change"
@@ -166,10 +167,12 @@ async fn show(session: &mut Session, args: &ShowArgs) -> Result<(), CliError> {
 async fn keep(session: &mut Session, args: &KeepArgs) -> Result<(), CliError> {
     let service = find(session, &args.service).await?;
     let chosen = match args.number.checked_sub(1) {
-        None => Some(&service),
-        Some(at) => conflicting_changes(&service).get(at),
+        None => Some((false, Some(&service.spec))),
+        Some(at) => conflicting_changes(&service)
+            .get(at)
+            .map(|write| (write.removed, write.spec.as_ref())),
     };
-    let Some(chosen) = chosen else {
+    let Some((is_removal, chosen)) = chosen else {
         return Err(CliError::failed(format!(
             "service {} has {}, and none with number {}",
             args.service,
@@ -184,20 +187,20 @@ async fn keep(session: &mut Session, args: &KeepArgs) -> Result<(), CliError> {
         return plan::show_service(
             session,
             &service,
-            chosen.get("Spec").filter(|_| !is_removal(chosen)),
+            chosen.map(Spec::json).filter(|_| !is_removal),
         )
         .await;
     }
-    let written = match is_removal(chosen) {
+    let written = match is_removal {
         true => {
-            let target = Target::new("/services").segment(service.text("/ID"));
+            let target = Target::new("/services").segment(&service.id);
             let target = target.concern(args.write);
             session.client.delete(&target).await?
         }
         false => {
             let target = Target::update("/services", &service, args.write);
             let target = target.with("settles-conflicts", true);
-            let mut spec = chosen.get("Spec").cloned().unwrap_or_default();
+            let mut spec = chosen.map(Spec::json).cloned().unwrap_or_default();
             x_shoal::clear_old_settings(&mut spec, &service);
             session.client.post(&target, Some(&spec)).await?
         }

@@ -4,10 +4,11 @@
 use bytes::BytesMut;
 use clap::Args;
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use shoal_api_types::objects::Event;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -90,7 +91,7 @@ pub(crate) async fn run(session: &mut Session, args: EventsArgs) -> Result<(), C
             let line = buffer.split_to(end + 1);
             let event = read(&line)?;
             if shows_commands || !is_of_a_command(&event) {
-                print(session, &style, &event)?;
+                print(session, &style, &event, &read(&line)?)?;
             }
         }
         if buffer.len() > LINE_MAX {
@@ -103,50 +104,58 @@ pub(crate) async fn run(session: &mut Session, args: EventsArgs) -> Result<(), C
     Ok(())
 }
 
-fn read(line: &[u8]) -> Result<Value, CliError> {
+fn read<T: DeserializeOwned>(line: &[u8]) -> Result<T, CliError> {
     let bad = |error| CliError::failed(format!("the agent sent an invalid event: {error}"));
     serde_json::from_slice(line).map_err(bad)
 }
 
 /// Whether the event is about a command in a container. Such events are hidden by default, because each run of a health
 /// check causes three of them.
-fn is_of_a_command(event: &Value) -> bool {
-    event.text("/Action").starts_with("exec_")
+fn is_of_a_command(event: &Event) -> bool {
+    event.action.starts_with("exec_")
 }
 
-fn print(session: &mut Session, style: &Style, event: &Value) -> Result<(), CliError> {
+fn print(
+    session: &mut Session,
+    style: &Style,
+    event: &Event,
+    json: &Value,
+) -> Result<(), CliError> {
     let text = match style {
         Style::Line
-            if session.out.has_colours && event["Actor"]["Attributes"]["state.new"] == "down" =>
+            if session.out.has_colours
+                && event
+                    .actor
+                    .attributes
+                    .get("state.new")
+                    .is_some_and(|state| state == "down") =>
         {
             colours::red(&as_docker(event))
         }
         Style::Line => as_docker(event),
-        Style::Json => event.to_string(),
+        Style::Json => json.to_string(),
         Style::Template(template) => {
-            let filled = template.fill(event, Missing::IsShown);
+            let filled = template.fill(json, Missing::IsShown);
             filled.map_err(CliError::failed)?
         }
     };
     session.out.line(&text)
 }
 
-fn as_docker(event: &Value) -> String {
-    let nanoseconds = i128::from(event.number("/timeNano"));
+fn as_docker(event: &Event) -> String {
+    let nanoseconds = i128::from(event.time_nano);
     let at = Timestamp::from_nanosecond(nanoseconds).unwrap_or_default();
     let (kind, action, id) = (
-        event.text("/Type"),
-        event.text("/Action"),
-        event.text("/Actor/ID"),
+        event.kind.as_str(),
+        event.action.as_str(),
+        event.actor.id.as_str(),
     );
-    let attributes = event
-        .pointer("/Actor/Attributes")
-        .and_then(Value::as_object);
-    let attributes: Vec<String> = attributes
-        .into_iter()
-        .flatten()
+    let attributes: Vec<String> = event
+        .actor
+        .attributes
+        .iter()
         .filter(|(name, _)| kind != "container" || OF_CONTAINERS.contains(&name.as_str()))
-        .map(|(name, value)| harmless(&format!("{name}={}", value.as_str().unwrap_or_default())))
+        .map(|(name, value)| harmless(&format!("{name}={value}")))
         .collect();
     match attributes.is_empty() {
         true => format!("{at:.9} {kind} {action} {id}"),
@@ -156,12 +165,18 @@ fn as_docker(event: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
     fn a_line_leaves_out_the_labels_of_a_container() {
         let attributes = serde_json::json!({"Attributes": {"com.docker.swarm.node.id": "x", "exitCode": "1", "name": "web.1"}});
-        let line = |kind| as_docker(&serde_json::json!({"Type": kind, "Actor": attributes}));
+        let line = |kind| {
+            as_docker(&typed(
+                serde_json::json!({"Type": kind, "Actor": attributes}),
+            ))
+        };
         assert!(line("container").ends_with(" (exitCode=1, name=web.1)"));
         assert!(line("node").contains("com.docker.swarm.node.id=x"));
     }

@@ -1,14 +1,18 @@
 //! Asks the agent why tasks have failed, for `service ls`, `service ps`, `why` and `--wait`.
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Service, TaskFailure};
+use shoal_client::{error::CliError, query::Target};
 
 use super::{format::words::harmless, session::Session};
 
 const PATH: &str = "/shoal/v1/failures";
 
 /// The last failures of these services, or of one slot. Empty if the agent does not tell them, as earlier versions don't.
-pub(super) async fn fetch(session: &Session, services: &[&str], slot: Option<&str>) -> Vec<Value> {
+pub(super) async fn fetch(
+    session: &Session,
+    services: &[&str],
+    slot: Option<&str>,
+) -> Vec<TaskFailure> {
     if services.is_empty() {
         return Vec::new();
     }
@@ -19,34 +23,35 @@ pub(super) async fn fetch(session: &Session, services: &[&str], slot: Option<&st
 }
 
 /// A failure, in several lines for people.
-pub(super) fn text(failure: &Value) -> String {
-    let lines: Vec<String> = failure.texts("/Text").into_iter().map(harmless).collect();
+pub(super) fn text(failure: &TaskFailure) -> String {
+    let lines: Vec<String> = failure.text.iter().map(|line| harmless(line)).collect();
     lines.join("\n")
 }
 
 /// Explains the slots of these services that don't stay up.
 pub(super) async fn print(session: &mut Session, services: &[&str]) -> Result<(), CliError> {
     let failures = fetch(session, services, None).await;
-    let mut lasting = failures
-        .iter()
-        .filter(|failure| failure["IsFailing"] == true);
+    let mut lasting = failures.iter().filter(|failure| failure.is_failing);
     lasting.try_for_each(|failure| session.out.note(&format!("\n{}", text(failure))))
 }
 
 /// Names those of these services that don't stay up.
-pub(super) async fn print_names(session: &mut Session, services: &[Value]) -> Result<(), CliError> {
-    let failing: Vec<Value> = session
+pub(super) async fn print_names(
+    session: &mut Session,
+    services: &[Service],
+) -> Result<(), CliError> {
+    let failing: Vec<TaskFailure> = session
         .client
         .get(Target::new(PATH).with("brief", true))
         .await
         .unwrap_or_default();
-    let is_failing = |service: &&Value| {
+    let is_failing = |service: &&Service| {
         failing
             .iter()
-            .any(|one| one["IsFailing"] == true && one["ServiceID"] == service["ID"])
+            .any(|one| one.is_failing && one.service_id == service.id)
     };
     let failing = services.iter().filter(is_failing);
-    for name in failing.map(|service| harmless(service.text("/Spec/Name"))) {
+    for name in failing.map(|service| harmless(&service.spec.name)) {
         session.out.note(&format!(
             "{name} does not stay up. To see why: shoal service ps {name}"
         ))?;

@@ -8,9 +8,9 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
+use shoal_api_types::objects::File;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::{WriteArgs, key_value};
@@ -174,22 +174,18 @@ async fn create(session: &mut Session, kind: Kind, args: CreateArgs) -> Result<(
     );
     let target = Target::new(kind.path()).then("/create").concern(args.write);
     let answer = session.client.post(&target, Some(&spec)).await?;
-    session.out.line(answer.body.text("/ID"))?;
+    session.out.line(&answer.id()?)?;
     session.warn(&answer)
 }
 
 /// The secret or config with exactly this name. Fails if several have this name: two sides of a partition can each
 /// create one.
-pub(crate) fn only_one(
-    kind: Kind,
-    name: &str,
-    found: Vec<Value>,
-) -> Result<Option<Value>, CliError> {
-    let is_it = |one: &Value| one.text("/Spec/Name") == name;
-    let mut found: Vec<Value> = found.into_iter().filter(is_it).collect();
+pub(crate) fn only_one(kind: Kind, name: &str, found: Vec<File>) -> Result<Option<File>, CliError> {
+    let is_it = |one: &File| one.spec.name == name;
+    let mut found: Vec<File> = found.into_iter().filter(is_it).collect();
     if found.len() > 1 {
         let word = kind.word();
-        let ids: Vec<&str> = found.iter().map(|one| one.text("/ID")).collect();
+        let ids: Vec<&str> = found.iter().map(|one| one.id.as_str()).collect();
         return Err(CliError::failed(format!(
             "{} {word}s have the name {name}: {}. They were created while nodes could not reach each other. Remove those \
              that you don't need: shoal {word} rm ID",
@@ -250,17 +246,16 @@ const HEADERS: [(&str, &str); 5] = [
 async fn ls(session: &mut Session, kind: Kind, args: LsArgs) -> Result<(), CliError> {
     let filters = Filters::parse(&args.filter)?;
     let target = Target::new(kind.path()).filtered(&filters);
-    let mut files: Vec<Value> = session.client.get(&target).await?;
-    files.sort_by(|a, b| natural::compare(a.text("/Spec/Name"), b.text("/Spec/Name")));
+    let mut files: Vec<File> = session.client.get(&target).await?;
+    files.sort_by(|a, b| natural::compare(&a.spec.name, &b.spec.name));
     let now = (session.now)();
     let rows = files.iter().map(|file| {
-        let text = |pointer: &str| file.text(pointer).to_owned();
         row([
-            ("ID", text("/ID")),
-            ("Name", text("/Spec/Name")),
-            ("Driver", text("/Spec/Driver/Name")),
-            ("CreatedAt", ago(file.text("/CreatedAt"), now)),
-            ("UpdatedAt", ago(file.text("/UpdatedAt"), now)),
+            ("ID", file.id.clone()),
+            ("Name", file.spec.name.clone()),
+            ("Driver", file.spec.driver.name.clone()),
+            ("CreatedAt", ago(&file.created_at, now)),
+            ("UpdatedAt", ago(&file.updated_at, now)),
         ])
     });
     let table = match kind {

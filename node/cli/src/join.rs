@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
-use serde_json::{Value, json};
+use serde_json::json;
 use shoal_api_types::error_code::ErrorCode;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Info, Node};
+use shoal_client::error::CliError;
 use shoal_net::JoinToken;
 use shoal_options::token_text;
 
@@ -86,15 +87,15 @@ pub(crate) async fn run(session: &mut Session, args: JoinArgs) -> Result<(), Cli
 
 /// Whether this machine knows other members, and none of them answers. False if the agent does not answer.
 async fn is_cut_off(session: &Session) -> bool {
-    let nodes = session.client.get::<Vec<Value>>("/nodes").await;
+    let nodes = session.client.get::<Vec<Node>>("/nodes").await;
     let nodes = nodes.unwrap_or_default();
-    let is_ready = |node: &&Value| node.text("/Status/State") == "ready";
+    let is_ready = |node: &&Node| node.status.state == "ready";
     // This machine is ready itself.
     nodes.len() > 1 && nodes.iter().filter(is_ready).count() <= 1
 }
 
 /// Whether this machine is already in the cluster of the token. False if the agent does not answer.
 async fn is_member(session: &Session, token: &JoinToken) -> bool {
-    let info = session.client.get::<Value>("/info").await;
-    info.is_ok_and(|info| info["Swarm"]["Cluster"]["ID"] == token.cluster.to_string())
+    let info = session.client.get::<Info>("/info").await;
+    info.is_ok_and(|info| info.swarm.cluster.id == token.cluster.to_string())
 }

@@ -9,10 +9,9 @@ mod remote;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use shoal_api_types::objects::{NewToken, Node};
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::Target,
 };
 
@@ -76,7 +75,10 @@ async fn add(session: &mut Session, machine: &str, source: &Source) -> Result<()
         .with("uses", 1);
     let made = session.client.post(&target, None).await?;
     let joined = remote
-        .as_root("shoal join -", Some(made.body.text("/Token").as_bytes()))
+        .as_root(
+            "shoal join -",
+            Some(made.read::<NewToken>()?.token.as_bytes()),
+        )
         .await;
     joined.map_err(|error| {
         CliError::failed(format!(
@@ -97,11 +99,11 @@ async fn add(session: &mut Session, machine: &str, source: &Source) -> Result<()
 async fn until_ready(session: &Session, id: &str) -> Result<String, CliError> {
     let ready = async {
         loop {
-            let nodes: Vec<Value> = session.client.get("/nodes").await?;
-            let new = nodes.iter().find(|node| node.text("/ID") == id);
+            let nodes: Vec<Node> = session.client.get("/nodes").await?;
+            let new = nodes.iter().find(|node| node.id == id);
             let name = new
-                .filter(|new| new.text("/Status/State") == "ready")
-                .map(|new| new.text("/Description/Hostname"))
+                .filter(|new| new.status.state == "ready")
+                .map(|new| new.description.hostname.as_str())
                 .filter(|name| !name.is_empty());
             if let Some(name) = name {
                 return Ok(name.to_owned());

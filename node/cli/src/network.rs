@@ -3,9 +3,9 @@
 
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
+use shoal_api_types::objects::Network;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::{WriteArgs, key_value};
@@ -146,7 +146,7 @@ fn target(name: &str) -> Target {
 async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError> {
     let target = Target::new("/networks/create").concern(args.write);
     let answer = session.client.post(&target, Some(&spec(args)?)).await?;
-    session.out.line(answer.body.text("/Id"))?;
+    session.out.line(&answer.id()?)?;
     session.warn(&answer)
 }
 
@@ -193,15 +193,14 @@ fn object(pairs: Vec<(String, String)>) -> Value {
 async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let filters = Filters::parse(&args.filter)?;
     let target = Target::new("/networks").filtered(&filters);
-    let mut networks: Vec<Value> = session.client.get(&target).await?;
-    networks.sort_by(|a, b| natural::compare(a.text("/Name"), b.text("/Name")));
+    let mut networks: Vec<Network> = session.client.get(&target).await?;
+    networks.sort_by(|a, b| natural::compare(&a.name, &b.name));
     let rows = networks.iter().map(|network| {
-        let text = |pointer: &str| network.text(pointer).to_owned();
         row([
-            ("ID", short_id(network.text("/Id"), args.no_trunc)),
-            ("Name", text("/Name")),
-            ("Driver", text("/Driver")),
-            ("Scope", text("/Scope")),
+            ("ID", short_id(&network.id, args.no_trunc)),
+            ("Name", network.name.clone()),
+            ("Driver", network.driver.clone()),
+            ("Scope", network.scope.clone()),
         ])
     });
     args.list.print(&mut session.out, &LAYOUT, rows.collect())

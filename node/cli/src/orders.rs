@@ -1,8 +1,8 @@
 //! `shoal events --orders`: lists who has ordered what, when, and through which node.
 
 use jiff::Timestamp;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::AuditEntry;
+use shoal_client::error::CliError;
 
 use super::{
     format::{
@@ -39,22 +39,22 @@ pub(super) async fn list(
         |text: Option<String>| text.and_then(|text| text.split('.').next()?.parse::<i64>().ok());
     let span = seconds(since.map_err(CliError::Usage)?).unwrap_or(i64::MIN)
         ..=seconds(until.map_err(CliError::Usage)?).unwrap_or(i64::MAX);
-    let orders: Vec<Value> = session.client.get("/shoal/v1/orders").await?;
+    let orders: Vec<AuditEntry> = session.client.get("/shoal/v1/orders").await?;
     let rows = orders.iter().filter_map(|order| {
-        let at: Timestamp = order.text("/Time").parse().ok()?;
-        let text = |field: &str| order[field].as_str().unwrap_or_default().to_owned();
+        let at: Timestamp = order.time.parse().ok()?;
+
         span.contains(&at.as_second()).then(|| {
             row([
                 ("Time", format!("{at:.0}")),
                 (
                     "Person",
-                    order["Person"].as_str().unwrap_or("(socket)").to_owned(),
+                    order.person.as_deref().unwrap_or("(socket)").to_owned(),
                 ),
-                ("Node", text("Node")),
-                ("NodeID", text("NodeID")),
-                ("Action", text("Action")),
-                ("Kind", text("Kind")),
-                ("Name", text("Name")),
+                ("Node", order.node.clone()),
+                ("NodeID", order.node_id.clone()),
+                ("Action", order.action.clone()),
+                ("Kind", order.kind.clone()),
+                ("Name", order.name.clone()),
             ])
         })
     });

@@ -3,7 +3,8 @@
 
 use hyper::Method;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Distribution, ImagePlatform, Service, spec};
+use shoal_client::error::CliError;
 use shoal_scheduler::spec::{ContainerSpec, check_image};
 
 use super::session::Session;
@@ -37,7 +38,7 @@ pub(super) async fn pin_preferring(
     let client = &session.client;
     // With the uplink down, each request takes some seconds.
     let requests = specs.into_iter().map(|(spec, credentials)| async move {
-        let image = spec.text(IMAGE).to_owned();
+        let image = spec::of_service(spec).task_template.container_spec.image;
         let is_process = ContainerSpec {
             image: image.clone(),
             ..Default::default()
@@ -56,10 +57,11 @@ pub(super) async fn pin_preferring(
             .await
             .ok()?
             .ok()?;
-        let digest = found.body.pointer("/Descriptor/digest")?.as_str()?;
+        let described: Distribution = found.read().ok()?;
+        let digest = described.descriptor.digest?;
         *spec.pointer_mut(IMAGE)? = format!("{image}@{digest}").into();
         if !prefers_local {
-            add_platforms(spec, found.body.list("/Platforms"));
+            add_platforms(spec, &described.platforms);
         }
         Some(found)
     });
@@ -77,8 +79,8 @@ pub(super) async fn pin_preferring(
 }
 
 /// Gives a spec the digest that a service has now, if its image has the same name and no digest of its own.
-pub(super) fn keep_digest(spec: &mut Value, service: &Value) {
-    let used = service["Spec"].text(IMAGE);
+pub(super) fn keep_digest(spec: &mut Value, service: &Service) {
+    let used = service.spec.container().image.as_str();
     if let Some(image) = spec
         .pointer_mut(IMAGE)
         .filter(|image| used.split_once('@').is_some_and(|(name, _)| *image == name))
@@ -88,17 +90,23 @@ pub(super) fn keep_digest(spec: &mut Value, service: &Value) {
 }
 
 /// Keeps tasks away from machines that the image does not exist for, unless the spec names its platforms itself.
-fn add_platforms(spec: &mut Value, of_image: &[Value]) {
+fn add_platforms(spec: &mut Value, of_image: &[ImagePlatform]) {
     let mut platforms = Vec::new();
     // Attestations have the platform `unknown`.
-    for one in of_image.iter().filter(|one| one.text("/os") != "unknown") {
+    for one in of_image.iter().filter(|one| one.os != "unknown") {
         // As for the docker client, an image for 32-bit ARM names no processor: 64-bit ones may run it, too.
-        let architecture = Some(one.text("/architecture"))
+        let architecture = Some(one.architecture.as_str())
             .filter(|name| *name != "arm")
             .unwrap_or_default();
-        platforms.push(json!({"Architecture": architecture, "OS": one.text("/os")}));
+        platforms.push(json!({"Architecture": architecture, "OS": one.os.as_str()}));
     }
-    if !platforms.is_empty() && spec.list(PLATFORMS).is_empty() {
+    if !platforms.is_empty()
+        && spec::of_service(spec)
+            .task_template
+            .placement
+            .platforms
+            .is_empty()
+    {
         spec["TaskTemplate"]["Placement"]["Platforms"] = platforms.into();
     }
 }

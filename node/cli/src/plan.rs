@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Forecast, ForecastStep, Node, Service};
+use shoal_client::{error::CliError, query::Target};
 
 use super::{
     format::{table::align, words::harmless},
@@ -35,12 +36,12 @@ pub(super) async fn show(session: &mut Session, changes: Vec<Value>) -> Result<(
 /// The same for one service with a new spec. Without a spec, the service would be removed.
 pub(super) async fn show_service(
     session: &mut Session,
-    service: &Value,
+    service: &Service,
     spec: Option<&Value>,
 ) -> Result<(), CliError> {
     show(
         session,
-        vec![planned_change(Some(service.text("/ID")), spec)],
+        vec![planned_change(Some(service.id.as_str()), spec)],
     )
     .await
 }
@@ -48,12 +49,12 @@ pub(super) async fn show_service(
 /// The same for a node with a new availability.
 pub(super) async fn show_node(
     session: &mut Session,
-    node: &Value,
+    node: &Node,
     spec: &Value,
 ) -> Result<(), CliError> {
     ask_and_print(
         session,
-        Target::new(PATH).segment("nodes").segment(node.text("/ID")),
+        Target::new(PATH).segment("nodes").segment(&node.id),
         spec,
     )
     .await
@@ -66,24 +67,25 @@ async fn ask_and_print(
 ) -> Result<(), CliError> {
     let answer = session.client.post(target, Some(body)).await?;
     session.warn(&answer)?;
-    let plan = answer.body;
-    let list = |field: &str| plan.get(field).and_then(Value::as_array).cloned();
-    let steps = list("Steps").unwrap_or_default();
-    let pending = list("Pending").unwrap_or_default();
+    let Forecast {
+        steps,
+        pending,
+        is_guess,
+    } = answer.read()?;
     if !steps.is_empty() {
         let mut lines = vec!["SERVICE\tSLOT\tWHAT\tFROM\tTO".to_owned()];
         lines.extend(steps.iter().map(line));
         session.out.data(align(&lines))?;
     }
     for slot in &pending {
-        let (service, number) = (slot.text("/Service"), slot.text("/Slot"));
-        let reason = harmless(slot.text("/Reason"));
+        let (service, number) = (slot.service.as_str(), slot.slot.as_str());
+        let reason = harmless(&slot.reason);
         session
             .out
             .line(&format!("{service}.{number} would wait: {reason}"))?;
     }
     session.out.note(&summary(&steps, pending.len()))?;
-    if plan.get("IsGuess") == Some(&Value::Bool(true)) {
+    if is_guess {
         session.out.note(
             "A new service may get other nodes than this plan shows: they depend on its id, which does not exist yet.",
         )?;
@@ -91,16 +93,16 @@ async fn ask_and_print(
     Ok(())
 }
 
-fn line(step: &Value) -> String {
-    let text = |pointer: &str| harmless(step.text(pointer));
-    let columns = ["/Service", "/Slot", "/Action", "/From", "/To"].map(text);
+fn line(step: &ForecastStep) -> String {
+    let [from, to] = [&step.from, &step.to].map(|node| node.as_deref().unwrap_or_default());
+    let columns = [&step.service, &step.slot, &step.action, from, to].map(harmless);
     columns.join("\t")
 }
 
-fn summary(steps: &[Value], pending: usize) -> String {
+fn summary(steps: &[ForecastStep], pending: usize) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for step in steps {
-        *counts.entry(step.text("/Action")).or_default() += 1;
+        *counts.entry(&step.action).or_default() += 1;
     }
     let mut words: Vec<String> = counts
         .iter()
@@ -117,6 +119,8 @@ fn summary(steps: &[Value], pending: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
@@ -124,7 +128,7 @@ mod tests {
         let step = |action: &str| json!({ "Action": action });
         let steps = [step("start"), step("start"), step("move")];
         assert_eq!(
-            summary(&steps, 1),
+            summary(&steps.map(typed), 1),
             "1 to move, 2 to start, 1 would wait for a node. Nothing was changed."
         );
         assert!(summary(&[], 0).starts_with("No task would"));

@@ -1,10 +1,9 @@
 //! `shoal ps`: the containers of all machines.
 
 use clap::Args;
-use serde_json::Value;
+use shoal_api_types::objects::{Container, Containers};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -50,17 +49,17 @@ pub(crate) struct PsArgs {
 /// Runs the command.
 pub(super) async fn run(session: &mut Session, args: PsArgs) -> Result<(), CliError> {
     let target = Target::new("/shoal/v1/containers").maybe("all", args.all.then_some(true));
-    let answer: Value = session
+    let answer: Containers = session
         .client
         .get(target.filtered(&Filters::parse(&args.filter)?))
         .await?;
-    let mut containers: Vec<&Value> = answer.list("/Containers").iter().collect();
-    containers.sort_by(|a, b| natural::compare(a.text("/Names/0"), b.text("/Names/0")));
+    let mut containers: Vec<&Container> = answer.containers.iter().collect();
+    containers.sort_by(|a, b| natural::compare(a.name(), b.name()));
     let rows = containers.iter().map(|one| {
-        let name = one.text("/Image");
+        let name = one.image.as_str();
         row([
-            ("ID", short_id(one.text("/Id"), args.no_trunc)),
-            ("Node", one.text("/Node").to_owned()),
+            ("ID", short_id(&one.id, args.no_trunc)),
+            ("Node", one.node.clone()),
             (
                 "Image",
                 match name.strip_prefix("sha256:") {
@@ -69,18 +68,15 @@ pub(super) async fn run(session: &mut Session, args: PsArgs) -> Result<(), CliEr
                     None => image(name),
                 },
             ),
-            ("Command", one.text("/Command").to_owned()),
-            ("State", one.text("/State").to_owned()),
-            ("Status", one.text("/Status").to_owned()),
-            (
-                "Names",
-                one.text("/Names/0").trim_start_matches('/').to_owned(),
-            ),
+            ("Command", one.command.clone()),
+            ("State", one.state.clone()),
+            ("Status", one.status.clone()),
+            ("Names", one.name().to_owned()),
         ])
     });
     args.list.print(&mut session.out, &LAYOUT, rows.collect())?;
     answer
-        .texts("/Warnings")
+        .warnings
         .iter()
         .try_for_each(|warning| session.out.note(&format!("warning: {warning}")))
 }

@@ -1,8 +1,9 @@
 //! `shoal quota`: limits how much the services of a namespace may use.
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use serde_json::json;
+use shoal_api_types::objects::NamespaceQuota;
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{size, values::WriteArgs};
 use shoal_scheduler::access::Quota;
 
@@ -98,11 +99,9 @@ async fn set(session: &mut Session, args: SetArgs) -> Result<(), CliError> {
             "give at least one limit: --cpus, --memory, --replicas, --volumes or --ports",
         ));
     }
-    let all: Vec<Value> = session.client.get(PATH).await?;
-    let known = all.iter().find(|one| one["Namespace"] == args.namespace);
-    let old: Quota = known
-        .and_then(|one| serde_json::from_value(one["Quota"].clone()).ok())
-        .unwrap_or_default();
+    let all: Vec<NamespaceQuota> = session.client.get(PATH).await?;
+    let known = all.iter().find(|one| one.namespace == args.namespace);
+    let old: Quota = known.map(|one| one.quota).unwrap_or_default();
     let kept = |name: &str, limit: Option<u64>| {
         limit.filter(|_| !args.unset.iter().any(|one| one == name))
     };
@@ -122,25 +121,31 @@ async fn set(session: &mut Session, args: SetArgs) -> Result<(), CliError> {
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let all: Vec<Value> = session.client.get(PATH).await?;
+    let all: Vec<NamespaceQuota> = session.client.get(PATH).await?;
     let rows = all.iter().map(|one| {
-        let share = |field: &str, show: fn(u64) -> String| {
-            let limit = one["Quota"][field]
-                .as_u64()
-                .map_or_else(|| "any".to_owned(), show);
-            format!("{}/{limit}", show(one["Used"][field].as_u64().unwrap_or(0)))
+        let share = |used: u64, limit: Option<u64>, show: fn(u64) -> String| {
+            let limit = limit.map_or_else(|| "any".to_owned(), show);
+            format!("{}/{limit}", show(used))
         };
         let count = |number: u64| number.to_string();
         row([
-            ("Namespace", one.text("/Namespace").to_owned()),
+            ("Namespace", one.namespace.clone()),
             (
                 "CPUs",
-                share("NanoCpus", |nano| (nano as f64 / 1e9).to_string()),
+                share(one.used.nano_cpus, one.quota.nano_cpus, |nano| {
+                    (nano as f64 / 1e9).to_string()
+                }),
             ),
-            ("Memory", share("MemoryBytes", size::show)),
-            ("Replicas", share("Replicas", count)),
-            ("Volumes", share("Volumes", count)),
-            ("Ports", share("Ports", count)),
+            (
+                "Memory",
+                share(one.used.memory_bytes, one.quota.memory_bytes, size::show),
+            ),
+            (
+                "Replicas",
+                share(one.used.replicas, one.quota.replicas, count),
+            ),
+            ("Volumes", share(one.used.volumes, one.quota.volumes, count)),
+            ("Ports", share(one.used.ports, one.quota.ports, count)),
         ])
     });
     args.print(&mut session.out, &LAYOUT, rows.collect())

@@ -7,7 +7,8 @@ use base64::{Engine, engine::general_purpose::URL_SAFE};
 use clap::Args;
 use docker_credential::{CredentialRetrievalError, DockerCredential, get_credential_from_reader};
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::spec;
+use shoal_client::error::CliError;
 
 use super::session::Session;
 
@@ -33,7 +34,7 @@ impl RegistryArgs {
         session: &mut Session,
         spec: &Value,
     ) -> Result<Option<String>, CliError> {
-        match spec.text("/TaskTemplate/ContainerSpec/Image") {
+        match spec::of_service(spec).container().image.as_str() {
             image if self.with_registry_auth && !matches!(image, "" | "scratch") => {
                 find_or_warn(session, registry_of(image))
             }

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use shoal_api_types::jobs::Job;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Me, Node, Service, Task, spec};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
+use shoal_scheduler::spec::Availability;
 use shoal_scheduler::{
     spec::ServiceSpec,
     volume::{SavedVolume, short_id},
@@ -33,7 +35,7 @@ pub(super) struct Machine {
     /// Whether it is a manager that is up.
     pub(super) is_ready: bool,
     pub(super) is_active: bool,
-    pub(super) object: Value,
+    pub(super) object: Node,
 }
 
 /// Volumes to restore on one machine.
@@ -59,8 +61,8 @@ impl Restore {
 
 /// Refuses people who may not give jobs to nodes, before a command shows them a part of the truth.
 pub(super) async fn check_admin(session: &Session) -> Result<(), CliError> {
-    let me: Value = session.client.get("/shoal/v1/me").await?;
-    match me["Grant"].is_null() || me["Grant"]["Role"] == "admin" {
+    let me: Me = session.client.get("/shoal/v1/me").await?;
+    match me.grant.is_none_or(|grant| grant.role == "admin") {
         true => Ok(()),
         false => Err(CliError::failed(
             "only an admin may use snapshots and backups. To see what protects your data: shoal volume ls",
@@ -88,12 +90,12 @@ pub(super) async fn job<T: DeserializeOwned>(
 }
 
 pub(super) async fn machines(session: &Session) -> Result<Vec<Machine>, CliError> {
-    let nodes: Vec<Value> = session.client.get("/nodes").await?;
+    let nodes: Vec<Node> = session.client.get("/nodes").await?;
     let machines = nodes.into_iter().map(|node| Machine {
-        id: node.text("/ID").to_owned(),
-        name: harmless(node.text("/Description/Hostname")),
-        is_ready: node.text("/Status/State") == "ready" && node.text("/Spec/Role") == "manager",
-        is_active: node.text("/Spec/Availability") == "active",
+        id: node.id.clone(),
+        name: harmless(&node.description.hostname),
+        is_ready: node.status.state == "ready" && node.spec.role == "manager",
+        is_active: node.spec.availability == Availability::Active,
         object: node,
     });
     Ok(machines.collect())
@@ -111,17 +113,17 @@ pub(super) fn chosen<'a>(machines: &'a [Machine], name: &str) -> Result<&'a Mach
 }
 
 /// The service with exactly this name.
-pub(super) async fn service(session: &Session, name: &str) -> Result<Option<Value>, CliError> {
-    let found: Option<Value> = session
+pub(super) async fn service(session: &Session, name: &str) -> Result<Option<Service>, CliError> {
+    let found: Option<Service> = session
         .client
         .find(Target::new("/services").segment(name))
         .await?;
-    Ok(found.filter(|service| service.text("/Spec/Name") == name))
+    Ok(found.filter(|service| service.spec.name == name))
 }
 
 /// Creates a service, or gives it a new spec.
 async fn put(session: &Session, spec: &Value) -> Result<shoal_client::client::Written, CliError> {
-    let target = match service(session, spec.text("/Name")).await? {
+    let target = match service(session, spec::name(spec)).await? {
         Some(existing) => Target::update("/services", &existing, WriteArgs::default()),
         None => Target::new("/services/create"),
     };
@@ -152,12 +154,12 @@ pub(super) fn read(spec: &Value) -> ServiceSpec {
 
 /// Stops a service, and waits until its tasks have ended on all machines that are up.
 async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
-    let (mut stopped, name, mode) = (resumed(spec), spec.text("/Name"), read(spec).mode);
+    let (mut stopped, name, mode) = (resumed(spec), spec::name(spec), read(spec).mode);
     if mode.is_global() || mode.is_job() {
         stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(
             [
-                stopped.texts("/TaskTemplate/Placement/Constraints"),
-                vec![HELD]
+                read(&stopped).task_template.placement.constraints,
+                vec![HELD.to_owned()]
             ]
             .concat()
         );
@@ -172,12 +174,12 @@ async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
             Target::new("/tasks").with("filters", &filters),
             machines(session).await?,
         );
-        let tasks: Vec<Value> = session.client.get(tasks).await?;
-        let is_live = |task: &Value| {
-            let is_up = machines.iter().any(|one| {
-                one.id == task.text("/NodeID") && one.object.text("/Status/State") == "ready"
-            });
-            is_up && ["preparing", "starting", "running"].contains(&task.text("/Status/State"))
+        let tasks: Vec<Task> = session.client.get(tasks).await?;
+        let is_live = |task: &Task| {
+            let is_up = machines
+                .iter()
+                .any(|one| one.id == task.node_id.as_str() && one.object.status.state == "ready");
+            is_up && ["preparing", "starting", "running"].contains(&task.status.state.as_str())
         };
         if !tasks.iter().any(is_live) {
             return Ok(());
@@ -249,8 +251,8 @@ async fn users(
     let slots = restores.iter().flat_map(|restore| &restore.slots);
     let writers: Vec<&String> = slots.map(|(service, _)| service).collect();
     let names: Vec<&str> = restores.iter().flat_map(Restore::names).collect();
-    let existing: Vec<Value> = session.client.get("/services?all=true").await?;
-    let existing = existing.iter().map(|service| &service["Spec"]);
+    let existing: Vec<Service> = session.client.get("/services?all=true").await?;
+    let existing = existing.iter().map(|service| service.spec.json());
     let new = specs
         .iter()
         .filter(|spec| existing.clone().all(|other| other["Name"] != spec["Name"]));
@@ -308,7 +310,7 @@ pub(super) async fn start(
     let readers = stopped.iter().filter(|spec| !is_among(spec, specs));
     let all: Vec<&Value> = specs.iter().chain(readers).collect();
     shoal_client::error::each(&all, async |spec: &&Value| {
-        let name = harmless(spec.text("/Name"));
+        let name = harmless(spec::name(spec));
         session.out.note(&match replicas(spec) {
             0 => {
                 format!("Service {name} has no replicas. To start it: shoal service scale {name}=1")

@@ -6,13 +6,12 @@ use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use shoal_api_types::jobs::{FoundSnapshot, Job};
+use shoal_api_types::objects::Volume;
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::Target,
 };
 use shoal_scheduler::{
-    spec::ServiceSpec,
     task::Slot,
     volume::{SavedVolume, name_on_engine, saved_volumes, short_id},
 };
@@ -114,7 +113,7 @@ async fn all(
     );
     let managers = machines
         .into_iter()
-        .filter(|one| one.object.text("/Spec/Role") == "manager");
+        .filter(|one| one.object.spec.role == "manager");
     let answers = stream::iter(managers).map(async |machine| match machine.is_ready {
         true => (job(session, Some(&machine.id), &listing).await, machine),
         false => (Err(CliError::failed("it is down")), machine),
@@ -210,7 +209,7 @@ async fn verify(session: &mut Session, service: Option<String>) -> Result<(), Cl
     {
         let results: Result<Vec<(String, Option<String>)>, _> = match is_ready {
             true => job(session, Some(&id), &verifying).await,
-            false if object.text("/Spec/Role") == "manager" => Err(CliError::failed("it is down")),
+            false if object.spec.role == "manager" => Err(CliError::failed("it is down")),
             false => continue,
         };
         for (slot, failure) in
@@ -256,33 +255,25 @@ async fn key(session: &mut Session) -> Result<(), CliError> {
 }
 
 /// The name that a volume of `GET /shoal/v1/volumes` has on its engine.
-pub(super) fn name_of(known: &Value) -> String {
-    name_on_engine(
-        known.text("/Name"),
-        known.text("/Service"),
-        known.text("/Slot"),
-        known.text("/Node"),
-    )
+pub(super) fn name_of(known: &Volume) -> String {
+    name_on_engine(&known.name, &known.service, known.slot(), &known.node)
 }
 
 async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliError> {
     let all = all(session, None).await?;
     let (keeper, found) = find(&all, &args.snapshot)?;
     let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
-    let mut known: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
-    known.retain(|one| one["IsLeft"] == false && found.volumes.contains(&name_of(one)));
+    let mut known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
+    known.retain(|one| !one.is_left && found.volumes.contains(&name_of(one)));
     let own = known
         .iter()
-        .find(|one| one["Service"] == name && one["Slot"] == slot);
-    let home = own.map(|one| one.text("/NodeID"));
-    let others = known.iter().filter(|one| Some(one.text("/NodeID")) == home);
+        .find(|one| one.service == name && one.slot() == slot);
+    let home = own.map(|one| one.node_id.as_str());
+    let others = known
+        .iter()
+        .filter(|one| Some(one.node_id.as_str()) == home);
     let mut slots = vec![(name.to_owned(), slot.parse().ok())];
-    for other in others.map(|one| {
-        (
-            one.text("/Service").to_owned(),
-            one.text("/Slot").parse().ok(),
-        )
-    }) {
+    for other in others.map(|one| (one.service.clone(), one.slot().parse().ok())) {
         if !slots.contains(&other) {
             slots.push(other);
         }
@@ -297,7 +288,7 @@ async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliErro
     }
     let machines = restoring::machines(session).await?;
     let is_free = |machine: &&Machine| {
-        Some(machine.id.as_str()) == home || known.iter().all(|one| one["NodeID"] != machine.id)
+        Some(machine.id.as_str()) == home || known.iter().all(|one| one.node_id != machine.id)
     };
     let machine = match &args.node {
         Some(node) => Some(restoring::chosen(&machines, node)?).filter(is_free),
@@ -349,15 +340,15 @@ async fn specs_and_volumes(
         let service = restoring::service(session, name)
             .await?
             .ok_or_else(missing)?;
-        let spec: ServiceSpec = serde_json::from_value(service["Spec"].clone()).unwrap_or_default();
+        let spec = &service.spec;
         let slot = slot.filter(|slot| *slot > 0 && !spec.mode.is_global() && !spec.mode.is_job());
         for saved in slot
             .into_iter()
-            .flat_map(|slot| saved_volumes(&spec, Slot::Number(slot), ""))
+            .flat_map(|slot| saved_volumes(spec, Slot::Number(slot), ""))
         {
             volumes.entry(saved.volume.name.clone()).or_insert(saved);
         }
-        specs.insert(name, restoring::resumed(&service["Spec"]));
+        specs.insert(name, restoring::resumed(service.spec.json()));
     }
     Ok((
         specs.into_values().collect(),

@@ -6,10 +6,9 @@ use std::{
 };
 
 use clap::Args;
-use serde_json::Value;
+use shoal_api_types::objects::{Info, Node, Service, Task};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -68,17 +67,17 @@ pub(crate) struct Names {
 impl Names {
     /// Fetches all names, with two requests.
     pub(crate) async fn fetch(session: &Session) -> Result<Self, CliError> {
-        let services: Vec<Value> = session.client.get("/services?all=true").await?;
-        let nodes: Vec<Value> = session.client.get("/nodes").await?;
-        let index = |list: &[Value], name: &str| {
-            let pairs = list.iter();
-            pairs
-                .map(|item| (item.text("/ID").to_owned(), item.text(name).to_owned()))
-                .collect()
-        };
+        let services: Vec<Service> = session.client.get("/services?all=true").await?;
+        let nodes: Vec<Node> = session.client.get("/nodes").await?;
         Ok(Self {
-            services: index(&services, "/Spec/Name"),
-            nodes: index(&nodes, "/Description/Hostname"),
+            services: services
+                .into_iter()
+                .map(|one| (one.id, one.spec.name.clone()))
+                .collect(),
+            nodes: nodes
+                .into_iter()
+                .map(|one| (one.id, one.description.hostname))
+                .collect(),
         })
     }
 
@@ -95,8 +94,8 @@ impl Names {
 
 /// The id of the node whose agent answers.
 pub(crate) async fn own_node(session: &Session) -> Result<String, CliError> {
-    let info: Value = session.client.get("/info").await?;
-    match info.text("/Swarm/NodeID") {
+    let info: Info = session.client.get("/info").await?;
+    match info.swarm.node_id.as_str() {
         "" => Err(CliError::failed(
             "the agent's answer does not contain its node id",
         )),
@@ -105,7 +104,7 @@ pub(crate) async fn own_node(session: &Session) -> Result<String, CliError> {
 }
 
 /// Fetches tasks. In the filters, `node=self` means the node whose agent answers.
-pub(crate) async fn fetch(session: &Session, mut filters: Filters) -> Result<Vec<Value>, CliError> {
+pub(crate) async fn fetch(session: &Session, mut filters: Filters) -> Result<Vec<Task>, CliError> {
     for value in filters.values_mut("node") {
         if value == "self" {
             *value = own_node(session).await?;
@@ -120,13 +119,13 @@ pub(crate) async fn fetch(session: &Session, mut filters: Filters) -> Result<Vec
 pub(crate) async fn print(
     session: &mut Session,
     args: &TaskListArgs,
-    mut tasks: Vec<Value>,
+    mut tasks: Vec<Task>,
 ) -> Result<(), CliError> {
     let names = match args.no_resolve {
         true => Names::default(),
         false => Names::fetch(session).await?,
     };
-    let name = |task: &Value| task_name(task, &names);
+    let name = |task: &Task| task_name(task, &names);
     tasks.sort_by(|a, b| {
         natural::compare(&name(a), &name(b))
             .then_with(|| Reverse(recency(a)).cmp(&Reverse(recency(b))))
@@ -152,28 +151,25 @@ pub(crate) async fn print(
     }
     let failed = tasks.iter().filter(|task| {
         matches!(
-            task.text("/Status/State"),
+            task.status.state.as_str(),
             "failed" | "complete" | "rejected"
         )
     });
-    let services: BTreeSet<&str> = failed.map(|task| task.text("/ServiceID")).collect();
+    let services: BTreeSet<&str> = failed.map(|task| task.service_id.as_str()).collect();
     failures::print(session, &Vec::from_iter(services)).await
 }
 
 /// Prints why slots are pending, because the table has room only for the first words. Each reason is printed once.
 fn print_whole_reasons(
     session: &mut Session,
-    tasks: &[Value],
+    tasks: &[Task],
     names: &Names,
 ) -> Result<(), CliError> {
     let mut printed = BTreeSet::new();
-    for task in tasks
-        .iter()
-        .filter(|task| task.text("/Status/State") == "pending")
-    {
-        let reason = task.text("/Status/Err");
+    for task in tasks.iter().filter(|task| task.status.state == "pending") {
+        let reason = task.status.err.as_str();
         if reason.chars().count() > ERROR_LENGTH
-            && printed.insert((task.text("/ServiceID"), reason))
+            && printed.insert((task.service_id.as_str(), reason))
         {
             session.out.note(&harmless(&format!(
                 "{} is pending: {reason}",
@@ -186,10 +182,10 @@ fn print_whole_reasons(
 
 /// `service.slot`, or `service.node` if the task has no slot number. As in Docker, the first run of a job (number 0) is
 /// also shown with its node.
-pub(crate) fn task_name(task: &Value, names: &Names) -> String {
-    let service = names.service(task.text("/ServiceID"));
-    match task.number("/Slot") {
-        0 => format!("{service}.{}", task.text("/NodeID")),
+pub(crate) fn task_name(task: &Task, names: &Names) -> String {
+    let service = names.service(&task.service_id);
+    match task.slot.unwrap_or(0) {
+        0 => format!("{service}.{}", task.node_id),
         slot => format!("{service}.{slot}"),
     }
 }
@@ -197,28 +193,22 @@ pub(crate) fn task_name(task: &Value, names: &Names) -> String {
 /// The sort key for the tasks of a slot. A task that should run has the highest key. Among the others, a newer task has
 /// a higher key. The time alone is not enough: the clocks of two machines may differ, and if a slot had two tasks for a
 /// while, the older task may be the one that stays.
-pub(crate) fn recency(task: &Value) -> (bool, Option<jiff::Timestamp>) {
-    let is_wanted = !matches!(task.text("/DesiredState"), "shutdown" | "remove");
-    (is_wanted, task.text("/CreatedAt").parse().ok())
+pub(crate) fn recency(task: &Task) -> (bool, Option<jiff::Timestamp>) {
+    let is_wanted = !matches!(task.desired_state.as_str(), "shutdown" | "remove");
+    (is_wanted, task.created_at.parse().ok())
 }
 
-fn row(
-    task: &Value,
-    name: String,
-    names: &Names,
-    args: &TaskListArgs,
-    now: jiff::Timestamp,
-) -> Row {
+fn row(task: &Task, name: String, names: &Names, args: &TaskListArgs, now: jiff::Timestamp) -> Row {
     // Like Docker, -q prints full ids.
     let whole = args.no_trunc || args.list.quiet;
-    let reference = task.text("/Spec/ContainerSpec/Image");
+    let reference = task.spec.container_spec.image.as_str();
     let state = format!(
         "{} {}",
-        capital(task.text("/Status/State")),
-        human::ago(task.text("/Status/Timestamp"), now).to_lowercase()
+        capital(&task.status.state),
+        human::ago(&task.status.timestamp, now).to_lowercase()
     );
     rows::row([
-        ("ID", short_id(task.text("/ID"), whole)),
+        ("ID", short_id(&task.id, whole)),
         ("Name", name),
         (
             "Image",
@@ -228,29 +218,27 @@ fn row(
                 image(reference)
             },
         ),
-        ("Node", names.node(task.text("/NodeID")).to_owned()),
-        ("DesiredState", capital(task.text("/DesiredState"))),
+        ("Node", names.node(&task.node_id).to_owned()),
+        ("DesiredState", capital(&task.desired_state)),
         ("CurrentState", state.trim_end().to_owned()),
         ("Error", error(task, args.no_trunc)),
         ("Ports", host_ports(task)),
     ])
 }
 
-fn error(task: &Value, whole: bool) -> String {
+fn error(task: &Task, whole: bool) -> String {
     let length = if whole { usize::MAX } else { ERROR_LENGTH };
-    match task.text("/Status/Err") {
+    match task.status.err.as_str() {
         "" => String::new(),
         error => format!("\"{}\"", cut(error, length)),
     }
 }
 
-fn host_ports(task: &Value) -> String {
-    let ports = task.list("/Status/PortStatus/Ports").iter().map(|port| {
+fn host_ports(task: &Task) -> String {
+    let ports = task.status.port_status.ports.iter().map(|port| {
         format!(
             "*:{}->{}/{}",
-            port.number("/PublishedPort"),
-            port.number("/TargetPort"),
-            port.text("/Protocol")
+            port.published_port, port.target_port, port.protocol
         )
     });
     ports.collect::<Vec<_>>().join(",")
@@ -260,13 +248,15 @@ fn host_ports(task: &Value) -> String {
 mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
     fn a_task_that_should_run_counts_as_the_newest_of_its_slot() {
         let task = |desired: &str, second: u8| json!({"DesiredState": desired, "CreatedAt": format!("2026-11-22T10:00:0{second}Z")});
-        assert!(recency(&task("running", 1)) > recency(&task("shutdown", 2)));
-        assert!(recency(&task("running", 2)) > recency(&task("running", 1)));
-        assert!(recency(&task("shutdown", 2)) > recency(&task("shutdown", 1)));
+        assert!(recency(&typed(task("running", 1))) > recency(&typed(task("shutdown", 2))));
+        assert!(recency(&typed(task("running", 2))) > recency(&typed(task("running", 1))));
+        assert!(recency(&typed(task("shutdown", 2))) > recency(&typed(task("shutdown", 1))));
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{NewToken, Token};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{duration, values::WriteArgs};
 
 use super::{
@@ -99,7 +99,7 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
         .with("uses", args.uses)
         .concern(args.write);
     let answer = session.client.post(&target, None).await?;
-    let token = answer.body.text("/Token");
+    let token = &answer.read::<NewToken>()?.token;
     if token.is_empty() {
         return Err(CliError::failed(
             "the agent's answer does not contain the token that it created; remove it with `shoal token rm`, and try again",
@@ -110,17 +110,17 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let tokens: Vec<Value> = session.client.get(PATH).await?;
+    let tokens: Vec<Token> = session.client.get(PATH).await?;
     let now = (session.now)();
     let rows = tokens.iter().map(|token| {
-        let uses = match token.number("/Uses") {
+        let uses = match token.uses.unwrap_or(0) {
             0 => "any".to_owned(),
             uses => uses.to_string(),
         };
-        let is_standing = token["Standing"] == true;
+        let is_standing = token.standing;
         let mut row = row([
-            ("ID", token.text("/ID").to_owned()),
-            ("CreatedAt", human::ago(token.text("/CreatedAt"), now)),
+            ("ID", token.id.clone()),
+            ("CreatedAt", human::ago(&token.created_at, now)),
             ("Expires", expiry(token, now)),
             ("Uses", uses),
             (
@@ -128,21 +128,18 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
                 if is_standing { "yes" } else { "no" }.to_owned(),
             ),
         ]);
-        row.insert("Used".into(), token.number("/Used").into());
+        row.insert("Used".into(), token.used.into());
         row
     });
     args.print(&mut session.out, &LAYOUT, rows.collect())
 }
 
 /// When a token expires, in words.
-fn expiry(token: &Value, now: Timestamp) -> String {
-    let stated = token.text("/ExpiresAt").parse::<Timestamp>().ok();
-    let end = stated.or_else(|| {
-        let created = token.text("/CreatedAt").parse::<Timestamp>().ok()?;
-        let ttl = i64::try_from(token.number("/TTL")).ok()?;
-        let ttl = (ttl > 0).then(|| jiff::SignedDuration::from_secs(ttl))?;
-        Some(created.saturating_add(ttl).unwrap_or(Timestamp::MAX))
-    });
+fn expiry(token: &Token, now: Timestamp) -> String {
+    let end = token
+        .expires_at
+        .as_ref()
+        .and_then(|at| at.parse::<Timestamp>().ok());
     match end {
         None => "never".into(),
         Some(end) if end <= now => "expired".into(),

@@ -2,10 +2,9 @@
 
 use std::net::IpAddr;
 
-use serde_json::Value;
+use shoal_api_types::objects::Info;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     page::{Page, SignInLink},
 };
 use shoal_options::page_args::PageArgs;
@@ -18,8 +17,8 @@ use super::session::Session;
 
 /// Runs the command.
 pub(super) async fn run(session: &mut Session, args: PageArgs) -> Result<(), CliError> {
-    let info: Value = session.client.get("/info").await?;
-    let machine = Some(info.text("/Swarm/NodeAddr"))
+    let info: Info = session.client.get("/info").await?;
+    let machine = Some(info.swarm.node_addr.as_str())
         .filter(|address| !address.is_empty())
         .unwrap_or("localhost");
     if args.http.is_none() && args.http_name.is_empty() && args.http_cert.is_none() {

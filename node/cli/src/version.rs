@@ -1,8 +1,10 @@
 //! `shoal version` and `shoal info`: show the versions of client and agent, and the state of the cluster.
 
 use clap::Args;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Info, ServerVersion};
+use shoal_client::error::CliError;
 use shoal_options::size;
 
 use super::{
@@ -34,33 +36,29 @@ pub(crate) async fn version(session: &mut Session, args: FormatArgs) -> Result<(
     let found = server.as_ref().ok().cloned();
     let both = json!({"Client": client, "Server": found});
     if !print_formatted(&mut session.out, args.format.as_deref(), &both)? {
-        session.out.data(version_text(&both))?;
+        session.out.data(version_text(
+            &read(&client)?,
+            found.as_ref().map(read).transpose()?.as_ref(),
+        ))?;
     }
     server.map(|_| ())
 }
 
-fn version_text(both: &Value) -> String {
+fn version_text(client: &ServerVersion, server: Option<&ServerVersion>) -> String {
     let mut text = format!(
         "Client:\n Version:           {}\n OS/Arch:           {}/{}\n",
-        both.text("/Client/Version"),
-        both.text("/Client/Os"),
-        both.text("/Client/Arch"),
+        client.version, client.os, client.arch,
     );
-    if both.has("/Server") {
+    if let Some(server) = server {
         text.push_str(&format!(
             "\nServer:\n Version:           {}\n API version:       {} (minimum version {})\n \
              OS/Arch:           {}/{}\n",
-            both.text("/Server/Version"),
-            both.text("/Server/ApiVersion"),
-            both.text("/Server/MinAPIVersion"),
-            both.text("/Server/Os"),
-            both.text("/Server/Arch"),
+            server.version, server.api_version, server.min_api_version, server.os, server.arch,
         ));
-        for component in both.list("/Server/Components") {
+        for component in &server.components {
             text.push_str(&format!(
                 " {}:\n  Version:          {}\n",
-                component.text("/Name"),
-                component.text("/Version")
+                component.name, component.version
             ));
         }
     }
@@ -69,17 +67,18 @@ fn version_text(both: &Value) -> String {
 
 /// `shoal info`.
 pub(crate) async fn info(session: &mut Session, args: FormatArgs) -> Result<(), CliError> {
-    let info: Value = session.client.get("/info").await?;
-    if print_formatted(&mut session.out, args.format.as_deref(), &info)? {
+    let json: Value = session.client.get("/info").await?;
+    if print_formatted(&mut session.out, args.format.as_deref(), &json)? {
         return Ok(());
     }
+    let info: Info = read(&json)?;
     // The agent refuses this request while its node is in no cluster.
-    let cluster: Option<Value> = match info.text("/Swarm/LocalNodeState") {
+    let cluster: Option<Value> = match info.swarm.local_node_state.as_str() {
         "active" => session.client.find("/shoal/v1/cluster").await?,
         _ => None,
     };
     session.out.data(info_text(&info, cluster.as_ref()))?;
-    for warning in info.texts("/Warnings") {
+    for warning in &info.warnings {
         // The engine's warnings have this word already.
         let warning = warning.trim_start_matches("WARNING: ");
         session
@@ -89,29 +88,29 @@ pub(crate) async fn info(session: &mut Session, args: FormatArgs) -> Result<(), 
     Ok(())
 }
 
-fn info_text(info: &Value, cluster: Option<&Value>) -> String {
+fn info_text(info: &Info, cluster: Option<&Value>) -> String {
     let mut text = format!(
         "Name: {}\nServer Version: {}\nOperating System: {}\nArchitecture: {}\nCPUs: {}\nTotal \
          Memory: {}\nContainers: {}\n Running: {}\nCluster: {}\n NodeID: {}\n Node Address: {}\n \
          Nodes: {}\n",
-        info.text("/Name"),
-        info.text("/ServerVersion"),
-        info.text("/OperatingSystem"),
-        info.text("/Architecture"),
-        info.number("/NCPU"),
-        size::show(info.number("/MemTotal")),
-        info.number("/Containers"),
-        info.number("/ContainersRunning"),
-        info.text("/Swarm/LocalNodeState"),
-        info.text("/Swarm/NodeID"),
-        info.text("/Swarm/NodeAddr"),
-        info.number("/Swarm/Nodes"),
+        info.name,
+        info.server_version,
+        info.operating_system,
+        info.architecture,
+        info.ncpu,
+        size::show(info.mem_total),
+        info.containers,
+        info.containers_running,
+        info.swarm.local_node_state,
+        info.swarm.node_id,
+        info.swarm.node_addr,
+        info.swarm.nodes,
     );
-    if info.has("/Swarm/Cluster/ID") {
-        text.push_str(&format!(" ClusterID: {}\n", info.text("/Swarm/Cluster/ID")));
+    if !info.swarm.cluster.id.is_empty() {
+        text.push_str(&format!(" ClusterID: {}\n", info.swarm.cluster.id));
     }
-    if !info.text("/Swarm/Error").is_empty() {
-        text.push_str(&format!(" Error: {}\n", info.text("/Swarm/Error")));
+    if !info.swarm.error.is_empty() {
+        text.push_str(&format!(" Error: {}\n", info.swarm.error));
     }
     for (key, value) in cluster.and_then(Value::as_object).into_iter().flatten() {
         if !matches!(value, Value::Object(_) | Value::Array(_) | Value::Null) {
@@ -140,4 +139,9 @@ fn print_formatted(
         }
     }
     Ok(true)
+}
+
+fn read<T: DeserializeOwned>(json: &Value) -> Result<T, CliError> {
+    T::deserialize(json)
+        .map_err(|error| CliError::failed(format!("the agent's answer can't be read: {error}")))
 }

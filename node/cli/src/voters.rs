@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::Voters;
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{duration, values::WriteArgs};
 
 use super::{
@@ -74,16 +74,16 @@ pub(crate) async fn run(session: &mut Session, command: VotersCommand) -> Result
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let answer: Value = session.client.get(PATH).await?;
-    let lease = Duration::from_millis(answer.number("/LeaseMilliseconds"));
-    let rows = answer.list("/Voters").iter().map(|voter| {
-        let can_vote = match voter["CanVote"] == true {
+    let answer: Voters = session.client.get(PATH).await?;
+    let lease = Duration::from_millis(answer.lease_milliseconds);
+    let rows = answer.voters.iter().map(|voter| {
+        let can_vote = match voter.can_vote {
             true => "yes",
             false => "no",
         };
         row([
-            ("ID", voter.text("/ID").to_owned()),
-            ("Hostname", voter.text("/Hostname").to_owned()),
+            ("ID", voter.id.clone()),
+            ("Hostname", voter.hostname.clone()),
             ("CanVote", can_vote.to_owned()),
             ("Lease", format!("{lease:?}")),
         ])

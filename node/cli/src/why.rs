@@ -2,8 +2,10 @@
 //! not chosen.
 
 use clap::{Args, ValueEnum};
+use serde::Deserialize;
 use serde_json::Value;
-use shoal_client::{client::AgentClient, error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Candidate, NamedNode, Why};
+use shoal_client::{client::AgentClient, error::CliError, query::Target};
 use shoal_membership::identity::Base36;
 
 use super::{
@@ -50,9 +52,11 @@ pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliE
         return session.out.line(&indent(&String::from_utf8_lossy(&body)));
     }
     let slots = match &answer {
-        Value::Array(slots) => slots.as_slice(),
-        one => std::slice::from_ref(one),
+        Value::Array(_) => Vec::deserialize(&answer),
+        one => Why::deserialize(one).map(|one| vec![one]),
     };
+    let slots = slots
+        .map_err(|error| CliError::failed(format!("the agent's answer can't be read: {error}")))?;
     for (at, slot) in slots.iter().enumerate() {
         if at > 0 {
             session.out.line("")?;
@@ -60,15 +64,15 @@ pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliE
         session.out.data(render(slot))?;
     }
     if let Some(first) = slots.first() {
-        let slot = (!answer.is_array()).then(|| first.text("/Slot"));
-        for failure in failures::fetch(session, &[first.text("/ServiceID")], slot).await {
+        let slot = (!answer.is_array()).then(|| first.slot.as_str());
+        for failure in failures::fetch(session, &[first.service_id.as_str()], slot).await {
             session
                 .out
                 .line(&format!("\n{}", failures::text(&failure)))?;
         }
     }
     let subject = harmless(&args.subject);
-    match slots.last().map(|last| last.number("/NotShown")) {
+    match slots.last().map(|last| last.not_shown) {
         None => session.out.note(&format!(
             "{subject} has no slots now, for example because it is scaled to 0"
         )),
@@ -104,13 +108,9 @@ fn split_slot(subject: &str) -> Option<(&str, &str)> {
     (!slot.is_empty() && !service.is_empty()).then_some((service, slot))
 }
 
-fn render(slot: &Value) -> String {
+fn render(slot: &Why) -> String {
     let mut text = String::new();
-    let title = match slot.get("Slot") {
-        None | Some(Value::Null) => slot.text("/Service").to_owned(),
-        Some(Value::String(number)) => format!("{}.{number}", slot.text("/Service")),
-        Some(number) => format!("{}.{number}", slot.text("/Service")),
-    };
+    let title = format!("{}.{}", slot.service, slot.slot);
     let mut line = |name: &str, value: String| {
         if !value.is_empty() {
             text.push_str(&format!("{name:<10}{}\n", harmless(&value)));
@@ -119,19 +119,24 @@ fn render(slot: &Value) -> String {
     line("Slot:", title);
     line(
         "Owner:",
-        node(slot, "/Owner").unwrap_or_else(|| "none".into()),
+        slot.owner
+            .as_ref()
+            .and_then(node)
+            .unwrap_or_else(|| "none".into()),
     );
     line(
         "Next:",
-        node(slot, "/Next").unwrap_or_else(|| match slot.text("/WithoutNext") {
-            "" => "none".into(),
-            reason => format!("none. If the owner fails: {reason}"),
+        slot.next.as_ref().and_then(node).unwrap_or_else(|| {
+            match slot.without_next.as_deref().unwrap_or_default() {
+                "" => "none".into(),
+                reason => format!("none. If the owner fails: {reason}"),
+            }
         }),
     );
-    for summary in slot.texts("/Summary") {
+    for summary in &slot.summary {
         line("", summary.to_owned());
     }
-    let nodes = slot.list("/Nodes");
+    let nodes = &slot.nodes;
     if !nodes.is_empty() {
         let mut lines = vec!["RANK\tNODE\tID\tVERDICT".to_owned()];
         lines.extend(nodes.iter().map(node_line));
@@ -141,9 +146,11 @@ fn render(slot: &Value) -> String {
     text
 }
 
-fn node(slot: &Value, pointer: &str) -> Option<String> {
-    let node = slot.pointer(pointer).filter(|node| !node.is_null())?;
-    match (node.text("/Hostname"), node.text("/ID")) {
+fn node(node: &NamedNode) -> Option<String> {
+    match (
+        node.hostname.as_deref().unwrap_or_default(),
+        node.id.as_str(),
+    ) {
         ("", "") => None,
         ("", id) => Some(id.to_owned()),
         (name, "") => Some(name.to_owned()),
@@ -151,13 +158,11 @@ fn node(slot: &Value, pointer: &str) -> Option<String> {
     }
 }
 
-fn node_line(node: &Value) -> String {
-    let plain = |name: &str| match node.get(name) {
-        None | Some(Value::Null) => "-".to_owned(),
-        Some(Value::String(text)) => harmless(text),
-        Some(other) => other.to_string(),
-    };
-    ["Rank", "Hostname", "ID", "Verdict"].map(plain).join("\t")
+fn node_line(node: &Candidate) -> String {
+    let rank = node.rank.map_or("-".to_owned(), |rank| rank.to_string());
+    [&rank, &node.hostname, &node.id, &node.verdict]
+        .map(|text| harmless(text))
+        .join("\t")
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! Tells the agent that this program knows the key `x-shoal` of Compose files.
 
 use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_api_types::spec_defaults::object;
 use shoal_scheduler::spec::ServiceSpec;
 
 /// If a service has settings from `x-shoal` and its new spec has none, adds an empty list of them to the new spec.
 /// Without this list, the agent would keep the old settings, because the docker client never sends any.
-pub(super) fn clear_old_settings(spec: &mut Value, service: &Value) {
+pub(super) fn clear_old_settings(spec: &mut Value, service: &Service) {
     let label = ServiceSpec::X_SHOAL_LABEL;
-    let known = service.pointer("/Spec/Labels").and_then(Value::as_object);
-    let has_settings = known.is_some_and(|labels| labels.contains_key(label));
+    let has_settings = service.spec.labels.contains_key(label);
     if let Value::Object(spec) = spec
         && has_settings
     {
@@ -22,6 +22,8 @@ pub(super) fn clear_old_settings(spec: &mut Value, service: &Value) {
 mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
@@ -29,7 +31,7 @@ mod tests {
         let service = |labels: Value| json!({"Spec": {"Labels": labels}});
         let given = |service: &Value, labels: Value| {
             let mut spec = json!({ "Labels": labels });
-            clear_old_settings(&mut spec, service);
+            clear_old_settings(&mut spec, &typed(service));
             spec["Labels"].clone()
         };
         let marked = service(json!({"shoal.singleton": "true", "shoal.x-shoal": "singleton"}));

@@ -12,13 +12,16 @@ use hyper::{
     http::request::Builder, upgrade::Upgraded,
 };
 use hyper_util::rt::TokioIo;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use shoal_api_types::objects::Created;
+use shoal_api_types::objects::Warnings;
 use shoal_api_types::{error_code, error_code::ErrorCode};
 use shoal_options::{size, socket_address::SocketAddress};
 use tokio::{net::UnixStream, time::timeout};
 
-use super::{error::CliError, json_fields::JsonFields, unreachable};
+use super::{error::CliError, unreachable};
 
 /// Longest time until the agent accepts a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,6 +63,22 @@ pub struct Written {
     pub body: Value,
     /// Warnings for the user, for example that fewer nodes than requested have stored the write.
     pub warnings: Vec<String>,
+}
+
+impl Written {
+    /// The body as one of the API's objects.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, CliError> {
+        T::deserialize(&self.body).map_err(|error| {
+            CliError::failed(format!(
+                "the agent's answer can't be read ({error}): it may have another version"
+            ))
+        })
+    }
+
+    /// The id of what was created.
+    pub fn id(&self) -> Result<String, CliError> {
+        Ok(self.read::<Created>()?.id)
+    }
 }
 
 impl From<ErrorAnswer> for CliError {
@@ -183,9 +202,9 @@ impl AgentClient {
             false => self.decode(path, &answer.body)?,
         };
         let mut warnings = answer.warnings;
-        for warning in body.texts("/Warnings") {
-            if !warnings.iter().any(|known| known == warning) {
-                warnings.push(warning.to_owned());
+        for warning in Warnings::deserialize(&body).unwrap_or_default().warnings {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
             }
         }
         Ok(Ok(Written { body, warnings }))

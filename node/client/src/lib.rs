@@ -2,7 +2,7 @@
 
 pub mod client;
 pub mod error;
-pub mod json_fields;
+
 pub mod own_command;
 pub mod page;
 pub mod query;

@@ -3,9 +3,10 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use serde_json::Value;
+use shoal_api_types::objects::Versioned;
 use shoal_options::values::WriteArgs;
 
-use super::{error::CliError, json_fields::JsonFields};
+use super::error::CliError;
 
 /// Percent-encodes all characters except RFC 3986's unreserved ones.
 pub(crate) fn escape(text: &str) -> String {
@@ -63,11 +64,12 @@ impl Target {
 
     /// The path of a request that updates `object`. If the object has changed since the agent sent it, the agent
     /// refuses the request.
-    pub fn update(path: &str, object: &Value, write: WriteArgs) -> Self {
+    pub fn update(path: &str, object: &impl Versioned, write: WriteArgs) -> Self {
+        let (id, version) = object.id_and_version();
         Self::new(path)
-            .segment(object.text("/ID"))
+            .segment(id)
             .then("/update")
-            .with("version", object.number("/Version/Index"))
+            .with("version", version)
             .concern(write)
     }
 

@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{client::AgentClient, error::CliError, json_fields::JsonFields, query::Target};
+use super::{client::AgentClient, error::CliError, query::Target};
 
 /// Prints its process id, and becomes the best shell that the container has.
 const START: &str = "echo $$; command -v bash >/dev/null && exec bash; exec sh";
@@ -102,5 +102,5 @@ async fn create(
             Some(settings),
         )
         .await?;
-    Ok(created.body.text("/Id").to_owned())
+    created.id()
 }

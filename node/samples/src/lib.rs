@@ -113,3 +113,8 @@ pub fn view(network: &str, services: &[ServiceView]) -> ClusterView {
         warnings: Vec::new(),
     }
 }
+
+/// Reads JSON as the type that a test needs.
+pub fn typed<T: serde::de::DeserializeOwned>(json: impl serde::Serialize) -> T {
+    serde_json::from_value(serde_json::json!(json)).expect("the sample fits its type")
+}

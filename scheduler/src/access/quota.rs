@@ -29,7 +29,7 @@ pub struct Quota {
 }
 
 /// What services use, in the units of a [`Quota`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 #[expect(missing_docs, reason = "the fields are those of `Quota`")]
 pub struct Consumption {

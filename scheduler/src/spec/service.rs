@@ -293,7 +293,7 @@ impl Mode {
 }
 
 /// A fixed number of replicas.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Replicated {
     /// The number of replicas. `None`: 1.
@@ -301,7 +301,7 @@ pub struct Replicated {
 }
 
 /// The numbers of a replicated job.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct JobMode {
     /// The maximum number of tasks that run at the same time. `None`: 1.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use shoal_api::rfc3339;
+use shoal_api_types::objects::AuditEntry;
 use shoal_scheduler::{
     registry::{Act, Grants, PastOrder, Registry, Write, is_order, kind},
     view::{ClusterView, harmless},
@@ -25,14 +26,14 @@ pub(crate) fn answer(view: &ClusterView, registry: &Registry) -> Value {
         }
     }
     let objects = orders.into_iter().map(|(order, (action, kind, name))| {
-        json!({
-            "Time": rfc3339(order.at),
-            "Person": person(registry.grants(), &order),
-            "Node": node_name(view, &order.node.to_string()),
-            "NodeID": order.node.to_string(),
-            "Action": action,
-            "Kind": harmless(&kind),
-            "Name": harmless(&name),
+        json!(AuditEntry {
+            time: rfc3339(order.at),
+            person: person(registry.grants(), &order),
+            node: node_name(view, &order.node.to_string()),
+            node_id: order.node.to_string(),
+            action: action.to_owned(),
+            kind: harmless(&kind),
+            name: harmless(&name)
         })
     });
     objects.collect()

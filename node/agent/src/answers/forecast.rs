@@ -11,6 +11,7 @@ use std::{
 
 use serde_json::{Value, json};
 use shoal_api::ServiceChange;
+use shoal_api_types::objects::{Forecast, ForecastStep, WaitingSlot};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     placement::{self, Plan},
@@ -169,31 +170,32 @@ fn compare(
             || changed.replaced.contains(&step.service)
             || !is_idle_job(&step.service)
     });
-    let shown = steps.iter().take(STEPS_MAX).map(|step| {
-        json!({
-            "Service": names.get(&step.service),
-            "Slot": slot_name(step.slot),
-            "Action": if movable.contains(&(step.service, step.slot)) { "move with its data" } else { step.action() },
-            "From": step.from.map(hostname),
-            "To": step.to.map(hostname),
-        })
+    let shown = steps.iter().take(STEPS_MAX).map(|step| ForecastStep {
+        service: names.get(&step.service).cloned().unwrap_or_default(),
+        slot: slot_name(step.slot),
+        action: if movable.contains(&(step.service, step.slot)) {
+            "move with its data"
+        } else {
+            step.action()
+        }
+        .to_owned(),
+        from: step.from.map(hostname),
+        to: step.to.map(hostname),
     });
     let is_pending_already = |slot: &(ServiceId, Slot)| {
         plan.pending_reason(slot.0, slot.1).is_some() || movable.contains(slot)
     };
     let waiting = next.pending.iter();
     let waiting = waiting.filter(|one| !is_pending_already(&(one.service, one.slot)));
-    let waiting = waiting.take(STEPS_MAX).map(|one| {
-        json!({
-            "Service": names.get(&one.service),
-            "Slot": slot_name(one.slot),
-            "Reason": one.reason,
-        })
+    let waiting = waiting.take(STEPS_MAX).map(|one| WaitingSlot {
+        service: names.get(&one.service).cloned().unwrap_or_default(),
+        slot: slot_name(one.slot),
+        reason: one.reason.clone(),
     });
-    json!({
-        "Steps": shown.collect::<Vec<_>>(),
-        "Pending": waiting.collect::<Vec<_>>(),
-        "IsGuess": !changed.new.is_empty(),
+    json!(Forecast {
+        steps: shown.collect(),
+        pending: waiting.collect(),
+        is_guess: !changed.new.is_empty()
     })
 }
 

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
 use shoal_api::rfc3339;
+use shoal_api_types::objects::{Copies, Move, SlotData, Volume, VolumeSnapshot};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     observed::MoveStage,
@@ -32,39 +33,47 @@ pub(crate) fn answer(
         let copies = view
             .copies_of(volume.service_id, volume.slot)
             .filter(|_| !volume.is_left);
-        json!({
-            "Name": volume.name,
-            "NodeID": id,
-            "Node": node.map_or(id.as_str(), |node| node.hostname.as_str()),
-            "Service": volume.service,
-            "Slot": slot,
-            "IsLeft": volume.is_left,
-            "IsReleased": volume.is_released,
-            "IsDown": node.is_some_and(|node| node.status == NodeStatus::Down),
-            "Move": move_of((volume.service_id, volume.slot), moves).filter(|_| !volume.is_left),
-            "Copies": copies.map(|copies| copies_of(view, copies)),
-            "UsedBy": users_of(view, volume),
-            "FirstUsedAt": first_uses.get(&place).map(|at| rfc3339(*at)),
+        json!(Volume {
+            name: volume.name.clone(),
+            node_id: id.clone(),
+            node: node
+                .map_or(id.as_str(), |node| node.hostname.as_str())
+                .to_owned(),
+            service: volume.service.clone(),
+            slot: Some(slot),
+            is_left: volume.is_left,
+            is_released: volume.is_released,
+            is_down: node.is_some_and(|node| node.status == NodeStatus::Down),
+            current_move: move_of((volume.service_id, volume.slot), moves)
+                .filter(|_| !volume.is_left),
+            copies: copies.map(|copies| copies_of(view, copies)),
+            used_by: users_of(view, volume),
+            first_used_at: first_uses.get(&place).map(|at| rfc3339(*at)),
+            ..Default::default()
         })
     };
     volumes.iter().map(object).collect()
 }
 
-fn copies_of(view: &ClusterView, copies: &CopiesView) -> Value {
+fn copies_of(view: &ClusterView, copies: &CopiesView) -> Copies {
     let snapshot = |one: &SnapshotView| {
         let node = view.nodes.get(&one.node).map(|node| &node.hostname);
-        json!({"ID": one.id, "Node": node, "TakenAt": rfc3339(one.taken_at)})
+        VolumeSnapshot {
+            id: one.id.clone(),
+            node: node.cloned(),
+            taken_at: rfc3339(one.taken_at),
+        }
     };
-    json!({
-        "Kept": copies.kept.iter().map(snapshot).collect::<Vec<_>>(),
-        "SetAside": copies.set_aside.iter().map(snapshot).collect::<Vec<_>>(),
-        "Troubles": copies.troubles,
-        "Restore": copies.restore.map(|restore| restore.words()),
-    })
+    Copies {
+        kept: copies.kept.iter().map(snapshot).collect(),
+        set_aside: copies.set_aside.iter().map(snapshot).collect(),
+        troubles: copies.troubles.clone(),
+        restore: copies.restore.map(|restore| restore.words()),
+    }
 }
 
 /// The names of the services that mount a shared volume. `None`: the volume is not shared.
-fn users_of<'a>(view: &'a ClusterView, volume: &KnownVolume) -> Option<Vec<&'a str>> {
+fn users_of(view: &ClusterView, volume: &KnownVolume) -> Option<Vec<String>> {
     let name = view
         .services
         .get(&volume.service_id)?
@@ -74,7 +83,7 @@ fn users_of<'a>(view: &'a ClusterView, volume: &KnownVolume) -> Option<Vec<&'a s
         let mut mounts = spec.container().mounts.iter();
         mounts.any(|mount| mount.is_shared() && mount.source == name)
     });
-    let mut users: Vec<&str> = users.map(|spec| spec.name.as_str()).collect();
+    let mut users: Vec<String> = users.map(|spec| spec.name.clone()).collect();
     users.sort_unstable();
     Some(users)
 }
@@ -86,24 +95,24 @@ pub(crate) fn of_slot(
     moves: &[KnownMove],
 ) -> Value {
     let (node, volumes) = data.unzip();
-    json!({
-        "NodeID": node.map(|node| node.to_string()),
-        "Volumes": volumes,
-        "Move": move_of(slot, moves),
+    json!(SlotData {
+        node_id: node.map(|node| node.to_string()),
+        volumes,
+        current_move: move_of(slot, moves)
     })
 }
 
-fn move_of(slot: SlotKey, moves: &[KnownMove]) -> Option<Value> {
+fn move_of(slot: SlotKey, moves: &[KnownMove]) -> Option<Move> {
     let found = moves
         .iter()
         .find(|one| (one.report.service, one.report.slot) == slot)?;
-    Some(json!({
-        "Order": found.report.order,
-        "Message": found.words,
-        "HasFailed": found.report.stage == MoveStage::Failed,
-        "BytesDone": found.report.bytes_done,
-        "Bytes": found.report.bytes,
-    }))
+    Some(Move {
+        order: found.report.order,
+        message: found.words.clone(),
+        has_failed: found.report.stage == MoveStage::Failed,
+        bytes_done: found.report.bytes_done,
+        bytes: found.report.bytes,
+    })
 }
 
 /// When each node first used its volume for a slot. If several services have used the volume, the earliest time counts.

@@ -5,6 +5,7 @@ mod verdict;
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
+use shoal_api_types::objects::{Candidate, NamedNode, Why};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::OrderError,
@@ -44,7 +45,7 @@ pub(crate) fn answer(
                 .as_ref()
                 .map(|one| object(one, view, lease))
         })
-        .collect::<Option<Vec<Value>>>();
+        .collect::<Option<Vec<Why>>>();
     let mut all = explained.ok_or_else(|| {
         let known = view.services.get(&service);
         let name = known.map_or_else(|| service.to_string(), |known| known.spec.name.clone());
@@ -54,11 +55,11 @@ pub(crate) fn answer(
     if let Some(last) = all.last_mut()
         && slots.len() > SLOTS_MAX
     {
-        last["NotShown"] = (slots.len() - SLOTS_MAX).into();
+        last.not_shown = slots.len() - SLOTS_MAX;
     }
     Ok(match asked {
-        Some(_) => all.remove(0),
-        None => Value::Array(all),
+        Some(_) => json!(all[0]),
+        None => json!(all),
     })
 }
 
@@ -73,14 +74,16 @@ fn runners(one: &Explanation, view: &ClusterView) -> BTreeSet<String> {
 }
 
 /// One slot as JSON.
-fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Value {
+fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Why {
     let named = |id: &Option<String>| {
         let node = one
             .nodes
             .iter()
             .find(|node| Some(&node.node) == id.as_ref());
-        id.as_ref()
-            .map(|id| json!({"ID": id, "Hostname": node.map(|node| &node.hostname)}))
+        id.as_ref().map(|id| NamedNode {
+            id: id.clone(),
+            hostname: node.map(|node| node.hostname.clone()),
+        })
     };
     let runners = runners(one, view);
     let owner = one.nodes.iter().find(|node| node.is_owner);
@@ -99,19 +102,20 @@ fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Value {
     let nodes = one.nodes.iter().map(node).chain(down(one, view));
     let lease = lease.map(str::to_owned);
     let lease = lease.or_else(|| lease_of(view, one.service));
-    json!({
-        "Service": one.service_name,
-        "ServiceID": one.service.to_string(),
-        "Slot": one.slot,
-        "Owner": named(&one.owner),
-        "Next": named(&one.next),
-        "WithoutNext": one.without_next,
-        "Priority": one.priority,
-        "Rung": one.rung,
-        "Summary": summary(one, view, lease.as_deref()),
-        "Lease": lease,
-        "Nodes": nodes.collect::<Vec<_>>(),
-    })
+    Why {
+        service: one.service_name.clone(),
+        service_id: one.service.to_string(),
+        slot: one.slot.clone(),
+        owner: named(&one.owner),
+        next: named(&one.next),
+        without_next: one.without_next.clone(),
+        priority: one.priority,
+        rung: one.rung,
+        summary: summary(one, view, lease.as_deref()),
+        lease,
+        nodes: nodes.collect(),
+        ..Default::default()
+    }
 }
 
 /// What nodes can't do for a service: the ports on which they can't listen, and the networks whose addresses they can't
@@ -181,7 +185,7 @@ fn apart(one: &Explanation, view: &ClusterView) -> Vec<String> {
 }
 
 /// The nodes that are down. Placement does not know them, so the explanation lacks them.
-fn down(one: &Explanation, view: &ClusterView) -> Vec<Value> {
+fn down(one: &Explanation, view: &ClusterView) -> Vec<Candidate> {
     let service = view.services.get(&one.service);
     let is_replicated = service.is_some_and(|service| !service.spec.mode.is_global());
     let is_listed = |id: &str| one.nodes.iter().any(|node| node.node == id);
@@ -189,21 +193,26 @@ fn down(one: &Explanation, view: &ClusterView) -> Vec<Value> {
     let down = nodes.filter(|node| is_replicated && node.status == NodeStatus::Down);
     let down = down.map(|node| (node.id.to_string(), &node.hostname));
     down.filter(|(id, _)| !is_listed(id))
-        .map(|(id, hostname)| json!({"ID": id, "Hostname": hostname, "Verdict": "down"}))
+        .map(|(id, hostname)| Candidate {
+            id,
+            hostname: hostname.clone(),
+            verdict: "down".to_owned(),
+            ..Default::default()
+        })
         .collect()
 }
 
-fn node_object(node: &NodeExplanation, role: &Role<'_>) -> Value {
-    json!({
-        "ID": node.node,
-        "Hostname": node.hostname,
-        "Rank": node.rank,
-        "Score": node.score,
-        "Weight": node.weight,
-        "Load": node.load,
-        "LoadCap": node.load_cap,
-        "Verdict": verdict(node, role),
-    })
+fn node_object(node: &NodeExplanation, role: &Role<'_>) -> Candidate {
+    Candidate {
+        id: node.node.clone(),
+        hostname: node.hostname.clone(),
+        rank: node.rank,
+        score: Some(node.score),
+        weight: Some(node.weight.clone()),
+        load: Some(node.load),
+        load_cap: Some(node.load_cap),
+        verdict: verdict(node, role),
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
+use shoal_api_types::objects::{HeldChange, Settled};
 use shoal_scheduler::{order::Order, view::HeldBack};
 
 use crate::{
@@ -24,15 +24,15 @@ pub(crate) async fn list(State(handle): State<Handle>) -> Result<Response, ApiEr
     body::json(&view.held_back.iter().map(change_object).collect::<Vec<_>>())
 }
 
-fn change_object(change: &HeldBack) -> Value {
-    json!({
-        "ID": format!("{:032x}", change.hash),
-        "NodeID": change.author.to_string(),
-        "Kind": change.kind,
-        "Name": change.name,
-        "Removed": change.is_removal,
-        "WrittenAt": rfc3339(change.written_at),
-    })
+fn change_object(change: &HeldBack) -> HeldChange {
+    HeldChange {
+        id: format!("{:032x}", change.hash),
+        node_id: change.author.to_string(),
+        kind: change.kind.clone(),
+        name: change.name.clone(),
+        removed: change.is_removal,
+        written_at: rfc3339(change.written_at),
+    }
 }
 
 /// `POST /shoal/v1/held-back?accept=&ids=`: accepts the changes with these ids if `accept` is true, and drops them
@@ -54,6 +54,9 @@ pub(crate) async fn settle(
         is_accepted: parameters.flag("accept"),
     };
     let receipt = carry_out(&handle, order, concern).await?;
-    let answer = body::json(&json!({ "Settled": receipt.id, "Warnings": receipt.warnings }))?;
+    let answer = body::json(&Settled {
+        settled: receipt.id.clone(),
+        warnings: receipt.warnings.clone(),
+    })?;
     Ok((receipt_headers(&receipt), answer).into_response())
 }

@@ -11,7 +11,7 @@ use shoal_scheduler::{
     view::{ClusterView, NodeStatus, NodeView},
 };
 
-use super::node_object::{NodeObject, role};
+use super::node_object::{self, role};
 use crate::{
     backend::{
         handle::{Handle, Question},
@@ -41,7 +41,7 @@ pub(crate) async fn list(
     let nodes = view.nodes.values().filter(|node| matches(node, &filters));
     let reach = handle.reach.borrow().clone();
     let leader = view.leader();
-    let objects = nodes.map(|node| NodeObject::of(node, leader, &reach));
+    let objects = nodes.map(|node| node_object::of(node, leader, &reach));
     json(&objects.collect::<Vec<_>>())
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn inspect(
     let view = handle.view.borrow().clone();
     let node = lookup::node(&view, &id, Purpose::Read)?;
     let reach = handle.reach.borrow().clone();
-    json(&NodeObject::of(node, view.leader(), &reach))
+    json(&node_object::of(node, view.leader(), &reach))
 }
 
 /// `POST /nodes/{id}/update?version=`

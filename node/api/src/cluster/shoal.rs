@@ -7,7 +7,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
+use shoal_api_types::objects::{ClusterSummary, NewToken, PairApart, Token};
 use shoal_membership::NodeId;
 use shoal_net::JoinToken;
 use shoal_scheduler::{
@@ -48,30 +48,34 @@ pub(crate) async fn cluster(State(handle): State<Handle>) -> Result<Response, Ap
             .filter(|node| node.status == status)
             .count()
     };
-    body::json(&json!({
-        "ID": view.cluster.to_string(),
-        "CreatedAt": rfc3339(view.created_at),
-        "NodeID": view.this_node.to_string(),
-        "DesiredRoot": format!("{:016x}", view.desired_root),
-        "Nodes": view.nodes.len(),
-        "NodesReady": with(NodeStatus::Ready),
-        "NodesDown": with(NodeStatus::Down),
-        "Services": view.services.len(),
-        "Tasks": view.tasks.len(),
-        "Pending": view.pending.len(),
-        "Apart": view.pairs_apart().take(PAIRS_MAX).map(|pair| pair_object(&view, &pair)).collect::<Vec<_>>(),
-        "IsLocked": view.people.grants.is_locked(),
-        "Warnings": view.warnings,
-    }))
+    body::json(&ClusterSummary {
+        id: view.cluster.to_string(),
+        created_at: rfc3339(view.created_at),
+        node_id: view.this_node.to_string(),
+        desired_root: format!("{:016x}", view.desired_root),
+        nodes: view.nodes.len(),
+        nodes_ready: with(NodeStatus::Ready),
+        nodes_down: with(NodeStatus::Down),
+        services: view.services.len(),
+        tasks: view.tasks.len(),
+        pending: view.pending.len(),
+        apart: view
+            .pairs_apart()
+            .take(PAIRS_MAX)
+            .map(|pair| pair_object(&view, &pair))
+            .collect(),
+        is_locked: view.people.grants.is_locked(),
+        warnings: view.warnings.clone(),
+    })
 }
 
-fn pair_object(view: &ClusterView, pair: &SeparatedPair) -> Value {
+fn pair_object(view: &ClusterView, pair: &SeparatedPair) -> PairApart {
     let ids = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>();
-    json!({
-        "Nodes": ids(&pair.nodes),
-        "By": ids(&pair.by),
-        "Text": view.describe_pair(pair),
-    })
+    PairApart {
+        nodes: ids(&pair.nodes),
+        by: ids(&pair.by),
+        text: view.describe_pair(pair),
+    }
 }
 
 /// `GET /shoal/v1/traffic`: the traffic that this node has proxied for each service since its agent started.
@@ -117,15 +121,15 @@ pub(crate) async fn tokens(State(handle): State<Handle>) -> Result<Response, Api
     body::json(&view.tokens.iter().map(token_object).collect::<Vec<_>>())
 }
 
-fn token_object(token: &TokenView) -> Value {
-    json!({
-        "ID": token.id,
-        "CreatedAt": rfc3339(token.created_at),
-        "ExpiresAt": token.expires_at.map(rfc3339),
-        "Uses": token.uses,
-        "Used": token.used,
-        "Standing": token.is_standing,
-    })
+fn token_object(token: &TokenView) -> Token {
+    Token {
+        id: token.id.clone(),
+        created_at: rfc3339(token.created_at),
+        expires_at: token.expires_at.map(rfc3339),
+        uses: token.uses,
+        used: token.used,
+        standing: token.is_standing,
+    }
 }
 
 /// `POST /shoal/v1/tokens?ttl=SECONDS&uses=N`. Without `ttl`, the token is valid for an hour; with 0, forever. Without
@@ -162,7 +166,11 @@ pub(crate) async fn create_token(
         id.is_some()
     })
     .await;
-    let created = json!({ "Token": receipt.id, "ID": id, "Warnings": receipt.warnings });
+    let created = NewToken {
+        token: receipt.id.clone(),
+        id,
+        warnings: receipt.warnings.clone(),
+    };
     let answer = body::json(&created)?;
     Ok((StatusCode::CREATED, receipt_headers(&receipt), answer).into_response())
 }

@@ -6,7 +6,7 @@ use axum::{
     extract::State,
     response::{IntoResponse, Response},
 };
-use serde_json::json;
+use shoal_api_types::objects::Warnings;
 use shoal_scheduler::order::Order;
 
 use crate::{
@@ -46,6 +46,8 @@ pub(crate) async fn update(
 
 async fn order(handle: &Handle, order: Order, concern: Concern) -> Result<Response, ApiError> {
     let receipt = carry_out(handle, order, concern).await?;
-    let answer = body::json(&json!({ "Warnings": receipt.warnings }))?;
+    let answer = body::json(&Warnings {
+        warnings: receipt.warnings.clone(),
+    })?;
     Ok((receipt_headers(&receipt), answer).into_response())
 }

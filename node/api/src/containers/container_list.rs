@@ -9,7 +9,8 @@ use axum::{
     response::Response,
 };
 use futures_util::{StreamExt, stream};
-use serde_json::{Value, json};
+use serde_json::Value;
+use shoal_api_types::objects::Containers;
 use shoal_scheduler::view::{NodeStatus, harmless};
 use tokio::time::timeout;
 
@@ -28,7 +29,10 @@ const ASKED_MAX: usize = 64;
 
 pub(crate) async fn list(State(handle): State<Handle>, uri: Uri) -> Result<Response, ApiError> {
     let (containers, warnings) = all(&handle, &uri).await;
-    body::json(&json!({ "Containers": containers, "Warnings": warnings }))
+    body::json(&Containers {
+        containers,
+        warnings,
+    })
 }
 
 /// The containers, and warnings about machines whose containers are missing.

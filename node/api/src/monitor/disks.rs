@@ -8,7 +8,7 @@ use std::{
 };
 
 use nix::sys::{stat::stat, statvfs::statvfs};
-use serde::{Deserialize, Serialize};
+use shoal_api_types::objects::Disk;
 use shoal_runtime::docker::{EngineClient, image_folder};
 use tokio::{
     sync::{Semaphore, watch},
@@ -23,15 +23,6 @@ const ROOM_MIN: u64 = 10 << 30;
 /// Time limit for a measurement. A disk may hang.
 const MEASURE_TIME_MAX: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-
-/// The file system that contains a folder.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Disk {
-    pub path: String,
-    pub bytes: u64,
-    pub free_bytes: u64,
-}
 
 /// The folders of the agent and of the engine.
 pub struct Disks {
@@ -70,7 +61,7 @@ impl Disks {
                     .retain(|folder| stat(folder).is_ok_and(|found| devices.insert(found.st_dev)));
                 folders
                     .iter()
-                    .filter_map(|folder| Disk::of(folder))
+                    .filter_map(|folder| disk_of(folder))
                     .collect()
             });
             disks.await.ok()
@@ -97,7 +88,7 @@ impl Disks {
                 let Some(disks) = disks else { return false };
                 let now = disks
                     .into_iter()
-                    .filter(|disk| disk.is_nearly_full(full.contains(&disk.path)));
+                    .filter(|disk| is_nearly_full(disk, full.contains(&disk.path)));
                 let now: Vec<String> = now.map(|disk| disk.path).collect();
                 std::mem::replace(full, now) != *full
             });
@@ -106,31 +97,28 @@ impl Disks {
     }
 }
 
-impl Disk {
-    /// Like `df`, this leaves out the blocks that only root may use.
-    #[allow(
-        clippy::useless_conversion,
-        reason = "the types differ between processors"
-    )]
-    fn of(folder: &Path) -> Option<Self> {
-        let found = statvfs(folder).ok()?;
-        let bytes = |blocks| u64::from(found.fragment_size()).saturating_mul(u64::from(blocks));
-        let free_bytes = bytes(found.blocks_available());
-        Some(Self {
-            path: folder.display().to_string(),
-            bytes: bytes(found.blocks().saturating_sub(found.blocks_free()))
-                .saturating_add(free_bytes),
-            free_bytes,
-        })
-    }
+/// Like `df`, this leaves out the blocks that only root may use.
+#[allow(
+    clippy::useless_conversion,
+    reason = "the types differ between processors"
+)]
+fn disk_of(folder: &Path) -> Option<Disk> {
+    let found = statvfs(folder).ok()?;
+    let bytes = |blocks| u64::from(found.fragment_size()).saturating_mul(u64::from(blocks));
+    let free_bytes = bytes(found.blocks_available());
+    Some(Disk {
+        path: folder.display().to_string(),
+        bytes: bytes(found.blocks().saturating_sub(found.blocks_free())).saturating_add(free_bytes),
+        free_bytes,
+    })
+}
 
-    fn is_nearly_full(&self, was: bool) -> bool {
-        let (percent, room) = match was {
-            true => (RECOVERED_PERCENT, ROOM_MIN + ROOM_MIN / 2),
-            false => (NEARLY_FULL_PERCENT, ROOM_MIN),
-        };
-        self.free_bytes < room.min(self.bytes / 100 * (100 - percent))
-    }
+fn is_nearly_full(disk: &Disk, was: bool) -> bool {
+    let (percent, room) = match was {
+        true => (RECOVERED_PERCENT, ROOM_MIN + ROOM_MIN / 2),
+        false => (NEARLY_FULL_PERCENT, ROOM_MIN),
+    };
+    disk.free_bytes < room.min(disk.bytes / 100 * (100 - percent))
 }
 
 #[cfg(test)]
@@ -144,8 +132,8 @@ mod tests {
             bytes: gib << 30,
             free_bytes: free << 30,
         };
-        assert!(disk(32, 3).is_nearly_full(false));
-        assert!(!disk(32, 4).is_nearly_full(false) && disk(32, 4).is_nearly_full(true));
-        assert!(!disk(4_000, 100).is_nearly_full(false));
+        assert!(is_nearly_full(&disk(32, 3), false));
+        assert!(!is_nearly_full(&disk(32, 4), false) && is_nearly_full(&disk(32, 4), true));
+        assert!(!is_nearly_full(&disk(4_000, 100), false));
     }
 }

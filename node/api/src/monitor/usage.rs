@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use shoal_api_types::objects::{Disk, TaskUsage};
 use shoal_host::boot_time;
 use shoal_membership::NodeId;
 use shoal_net::{Endpoint, LinkStats};
@@ -13,7 +14,7 @@ use shoal_scheduler::{
 };
 use tokio::{sync::Mutex, time::Instant};
 
-pub use super::{disks::Disk, task_usage::Used};
+pub use super::task_usage::Used;
 use super::{disks::Disks, machine::Machine, task_usage};
 
 /// All requests within this time get the same measurement.
@@ -40,16 +41,6 @@ pub struct Usage {
     pub tasks: BTreeMap<String, TaskUsage>,
     /// By the id of the node at the other end.
     pub links: BTreeMap<String, Link>,
-}
-
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct TaskUsage {
-    /// In cores.
-    processors: f64,
-    memory_bytes: u64,
-    received_per_second: Option<f64>,
-    sent_per_second: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

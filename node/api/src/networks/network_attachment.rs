@@ -2,30 +2,22 @@
 //! addresses, and so does Prometheus.
 
 use bollard::models::ObjectVersion;
-use serde::Serialize;
 use serde_json::{Value, json};
+use shoal_api_types::objects::TaskNetwork;
 use shoal_scheduler::view::{ClusterView, NetworkView, TaskView};
 
 use super::addresses::Addresses;
 use crate::http::date::rfc3339;
-
-/// Docker's `NetworkAttachment`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct NetworkAttachment {
-    network: Value,
-    addresses: Vec<String>,
-}
 
 /// The networks on which a task has an address.
 pub(crate) fn of_task(
     view: &ClusterView,
     addresses: &Addresses<'_>,
     task: &TaskView,
-) -> Vec<NetworkAttachment> {
+) -> Vec<TaskNetwork> {
     let known = addresses.of_task(task).into_iter();
     let attached = known.filter_map(|(network, address)| {
-        Some(NetworkAttachment {
+        Some(TaskNetwork {
             network: object(view.networks.get(&network)?, addresses),
             addresses: vec![address.to_string()],
         })

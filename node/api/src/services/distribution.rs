@@ -12,6 +12,7 @@ use axum::{
     response::Response,
 };
 use serde_json::json;
+use shoal_api_types::objects::ImageVolumes;
 use shoal_runtime::docker::EngineRefusal;
 use shoal_storage::images::Resolved;
 use tokio::time::timeout;
@@ -45,7 +46,9 @@ pub(crate) async fn inspect(
                 kind: "image",
                 id: image.to_owned(),
             })?;
-        return body::json(&json!({ "Volumes": volumes }));
+        return body::json(&ImageVolumes {
+            volumes: Some(volumes),
+        });
     }
     let prefers_local = parameters.flag("prefer-local");
     let resolved = match image.contains('/') && !prefers_local {

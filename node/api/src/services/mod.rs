@@ -12,7 +12,7 @@ use axum::{extract::State, response::Response};
 use shoal_scheduler::view::ServiceView;
 
 use self::{
-    service_object::{ServiceObject, running_tasks, status},
+    service_object::{running_tasks, status},
     spec_json::Form,
 };
 use crate::{
@@ -58,7 +58,7 @@ pub(super) async fn list(
                 status(service, running.get(&service.id).copied().unwrap_or(0))
             };
             let status = running.as_ref().map(count);
-            ServiceObject::new(&view, service, form, status, &addresses)
+            service_object::of(&view, service, form, status, &addresses)
         })
         .collect::<Result<Vec<_>, _>>()?;
     json(&services)
@@ -96,5 +96,5 @@ pub(super) async fn inspect(
     let service = lookup::service(&view, &id, Purpose::Read)?;
     let form = Form::asked(&parameters);
     let addresses = Addresses::of(&handle, &view);
-    json(&ServiceObject::new(&view, service, form, None, &addresses)?)
+    json(&service_object::of(&view, service, form, None, &addresses)?)
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::{extract::State, response::Response};
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
+use shoal_api_types::objects::Warnings;
 use shoal_scheduler::{
     order::{NewFile, Order},
     spec::{FileKind, FileSpec, NetworkSpec, ServiceSpec},
@@ -162,7 +163,7 @@ pub(crate) async fn check(
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let (warnings, _) = Planned::read(&handle, &text)?.check(&handle).await?;
-    body::json(&json!({ "Warnings": warnings }))
+    body::json(&Warnings { warnings })
 }
 
 /// `POST /shoal/v1/plan`: which tasks would start, stop and move after these changes, and with which warnings. Changes

@@ -2,158 +2,65 @@
 
 use std::collections::BTreeMap;
 
-use bollard::models::{ObjectVersion, ServiceServiceStatus};
-use serde::Serialize;
 use serde_json::value::RawValue;
+use shoal_api_types::objects::{
+    self, Endpoint, JobStatus, Service, ServiceExtras, ServiceStatus, Version, VirtualIp,
+    WantedEndpoint,
+};
 use shoal_scheduler::{
     sites,
-    spec::PortConfig,
-    task::{NetworkId, ServiceId, Slot, TaskId, TaskState},
+    task::{ServiceId, Slot, TaskId, TaskState},
     view::{ClusterView, Conflict, ServiceView, UpdateStatus},
 };
 
 use super::{spec_json, spec_json::Form};
 use crate::{http::date::rfc3339, networks::addresses::Addresses};
 
-/// Docker's `Service`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct ServiceObject<'a> {
-    #[serde(rename = "ID")]
-    id: ServiceId,
-    version: ObjectVersion,
-    created_at: String,
-    updated_at: String,
-    spec: Box<RawValue>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    previous_spec: Option<Box<RawValue>>,
-    endpoint: Endpoint<'a>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    update_status: Option<UpdateStatusShown>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    service_status: Option<ServiceServiceStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    job_status: Option<JobStatusShown>,
-    #[serde(rename = "Shoal", skip_serializing_if = "Option::is_none")]
-    own: Option<Own>,
-}
-
-/// Docker's `JobStatus`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct JobStatusShown {
-    job_iteration: ObjectVersion,
-    last_execution: String,
-}
-
-/// Docker's `UpdateStatus`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct UpdateStatusShown {
-    state: &'static str,
-    started_at: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    completed_at: Option<String>,
-    message: String,
-}
-
-/// Docker's `Endpoint`: the ports and virtual addresses that the service got for its endpoint's spec.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Endpoint<'a> {
-    spec: EndpointSpecShown<'a>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    ports: &'a [PortConfig],
-    #[serde(rename = "VirtualIPs", skip_serializing_if = "Vec::is_empty")]
-    virtual_ips: Vec<VirtualIp>,
-}
-
-/// An address that stands for all tasks of a service, with the prefix length of its network.
-#[derive(Serialize)]
-struct VirtualIp {
-    #[serde(rename = "NetworkID")]
-    network_id: NetworkId,
-    #[serde(rename = "Addr")]
-    address: String,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct EndpointSpecShown<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<&'a str>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    ports: &'a [PortConfig],
-}
-
-/// Fields that Docker's API lacks.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Own {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    conflicts: Vec<ConflictShown>,
-    /// What is wrong with the service's websites, one sentence each.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    site_troubles: Vec<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ConflictShown {
-    author: String,
-    written_at: String,
-    removed: bool,
-    spec: Option<Box<RawValue>>,
-}
-
-impl<'a> ServiceObject<'a> {
-    pub(crate) fn new(
-        view: &ClusterView,
-        service: &'a ServiceView,
-        form: Form,
-        status: Option<ServiceServiceStatus>,
-        addresses: &Addresses<'_>,
-    ) -> serde_json::Result<Self> {
-        let conflicts = &service.conflicts;
-        let site_troubles = site_troubles(view, service);
-        let previous = service.previous_spec_json.as_deref();
-        Ok(Self {
-            id: service.id,
-            version: ObjectVersion {
-                index: Some(service.version),
+pub(crate) fn of(
+    view: &ClusterView,
+    service: &ServiceView,
+    form: Form,
+    status: Option<ServiceStatus>,
+    addresses: &Addresses<'_>,
+) -> serde_json::Result<Service<Box<RawValue>>> {
+    let conflicts = &service.conflicts;
+    let site_troubles = site_troubles(view, service);
+    let previous = service.previous_spec_json.as_deref();
+    Ok(Service {
+        id: service.id.to_string(),
+        version: Version {
+            index: service.version,
+        },
+        created_at: rfc3339(service.created_at),
+        updated_at: rfc3339(service.updated_at),
+        spec: spec_json::spec(view, service, form)?,
+        previous_spec: previous.and_then(|text| spec_json::earlier(view, text)),
+        endpoint: endpoint(service, addresses),
+        update_status: service
+            .update
+            .as_ref()
+            .map(|status| update_status(view, status))
+            .unwrap_or_default(),
+        service_status: status,
+        job_status: service.job.map(|job| JobStatus {
+            job_iteration: Version {
+                index: job.iteration,
             },
-            created_at: rfc3339(service.created_at),
-            updated_at: rfc3339(service.updated_at),
-            spec: spec_json::spec(view, service, form)?,
-            previous_spec: previous.and_then(|text| spec_json::earlier(view, text)),
-            endpoint: endpoint(service, addresses),
-            update_status: service
-                .update
-                .as_ref()
-                .map(|status| UpdateStatusShown::of(view, status)),
-            service_status: status,
-            job_status: service.job.map(|job| JobStatusShown {
-                job_iteration: ObjectVersion {
-                    index: Some(job.iteration),
-                },
-                last_execution: rfc3339(service.updated_at),
-            }),
-            own: (!conflicts.is_empty() || !site_troubles.is_empty()).then(|| Own {
-                conflicts: conflicts.iter().map(ConflictShown::from).collect(),
-                site_troubles,
-            }),
-        })
-    }
+            last_execution: rfc3339(service.updated_at),
+        }),
+        shoal: (!conflicts.is_empty() || !site_troubles.is_empty()).then(|| ServiceExtras {
+            conflicts: conflicts.iter().map(conflict).collect(),
+            site_troubles,
+        }),
+    })
 }
 
-impl UpdateStatusShown {
-    fn of(view: &ClusterView, status: &UpdateStatus) -> Self {
-        Self {
-            state: status.stage.as_str(),
-            started_at: rfc3339(status.started_at),
-            completed_at: status.ended_at.map(rfc3339),
-            message: update_message(view, &status.message),
-        }
+fn update_status(view: &ClusterView, status: &UpdateStatus) -> objects::UpdateStatus {
+    objects::UpdateStatus {
+        state: status.stage.as_str().to_owned(),
+        started_at: rfc3339(status.started_at),
+        completed_at: status.ended_at.map(rfc3339).unwrap_or_default(),
+        message: update_message(view, &status.message),
     }
 }
 
@@ -192,7 +99,7 @@ fn update_message(view: &ClusterView, message: &str) -> String {
 }
 
 /// The endpoint of a service. As on Swarm, the endpoint's spec is empty if the service has neither ports nor networks.
-fn endpoint<'a>(service: &'a ServiceView, addresses: &Addresses<'_>) -> Endpoint<'a> {
+fn endpoint(service: &ServiceView, addresses: &Addresses<'_>) -> Endpoint {
     let has_networks = !service.spec.task_template.networks.is_empty();
     let mode = service.spec.endpoint_spec.as_ref();
     let mode = mode.map(|spec| spec.mode.as_str());
@@ -200,27 +107,25 @@ fn endpoint<'a>(service: &'a ServiceView, addresses: &Addresses<'_>) -> Endpoint
     let ports = service.spec.ports();
     let virtual_ips = addresses.of_service(service).into_iter();
     let virtual_ips = virtual_ips.map(|(network_id, address)| VirtualIp {
-        network_id,
-        address: address.to_string(),
+        network_id: network_id.to_string(),
+        addr: address.to_string(),
     });
     Endpoint {
-        spec: EndpointSpecShown {
-            mode: (has_networks || !ports.is_empty()).then_some(mode),
-            ports,
+        spec: WantedEndpoint {
+            mode: (has_networks || !ports.is_empty()).then(|| mode.to_owned()),
+            ports: ports.to_vec(),
         },
-        ports: &service.ports,
+        ports: service.ports.clone(),
         virtual_ips: virtual_ips.collect(),
     }
 }
 
-impl From<&Conflict> for ConflictShown {
-    fn from(conflict: &Conflict) -> Self {
-        Self {
-            author: conflict.author.to_string(),
-            written_at: rfc3339(conflict.written_at),
-            removed: conflict.spec_json.is_none(),
-            spec: conflict.spec_json.as_deref().and_then(spec_json::embed),
-        }
+fn conflict(conflict: &Conflict) -> objects::Conflict<Box<RawValue>> {
+    objects::Conflict {
+        author: conflict.author.to_string(),
+        written_at: rfc3339(conflict.written_at),
+        removed: conflict.spec_json.is_none(),
+        spec: conflict.spec_json.as_deref().and_then(spec_json::embed),
     }
 }
 
@@ -240,11 +145,11 @@ pub(crate) fn running_tasks(view: &ClusterView) -> BTreeMap<ServiceId, u64> {
 }
 
 /// Docker's `ServiceStatus`.
-pub(crate) fn status(service: &ServiceView, running: u64) -> ServiceServiceStatus {
-    ServiceServiceStatus {
-        running_tasks: Some(running),
-        desired_tasks: Some(service.desired_tasks),
-        completed_tasks: Some(service.job.map_or(0, |job| job.completed)),
+pub(crate) fn status(service: &ServiceView, running: u64) -> ServiceStatus {
+    ServiceStatus {
+        running_tasks: running,
+        desired_tasks: service.desired_tasks,
+        completed_tasks: service.job.map_or(0, |job| job.completed),
     }
 }
 

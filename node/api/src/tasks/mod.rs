@@ -20,6 +20,7 @@ use self::{
     task_object::{TaskObject, desired, is_up_to_date, last_changes, pending_id},
     task_template::Templates,
 };
+use crate::http::date::rfc3339;
 use crate::{
     backend::{handle::Handle, lookup, lookup::Purpose},
     http::{
@@ -87,9 +88,12 @@ pub(super) async fn list(
     let (mut templates, addresses) = (Templates::of(&view), Addresses::of(&handle, &view));
     let mut tasks = Vec::new();
     for task in reported {
-        let object = TaskObject::reported(&view, task, &mut templates, &addresses)?;
+        let object = task_object::reported(&view, task, &mut templates, &addresses)?;
         tasks.push(match later.get(&task.key()) {
-            Some(at) => object.with_creation(*at),
+            Some(at) => TaskObject {
+                created_at: rfc3339(*at),
+                ..object
+            },
             None => object,
         });
     }
@@ -110,7 +114,7 @@ pub(super) async fn list(
             desired: TaskState::Running,
         };
         if wanted.accepts(&facts, || true) {
-            tasks.push(TaskObject::pending(
+            tasks.push(task_object::pending(
                 service,
                 pending,
                 &last,
@@ -154,7 +158,7 @@ pub(super) async fn inspect(
     let mut templates = Templates::of(&view);
     if let Some(task) = view.task(id) {
         let addresses = Addresses::of(&handle, &view);
-        return json(&TaskObject::reported(
+        return json(&task_object::reported(
             &view,
             task,
             &mut templates,
@@ -166,7 +170,7 @@ pub(super) async fn inspect(
     match (service, slot) {
         (Some(service), Some(slot)) => {
             let last = last_changes(&view);
-            json(&TaskObject::pending(service, slot, &last, &mut templates)?)
+            json(&task_object::pending(service, slot, &last, &mut templates)?)
         }
         _ => Err(ApiError::not_found("task", id)),
     }

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bollard::models::{ContainerStatus, GenericResources, ObjectVersion};
-use serde::Serialize;
 use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use shoal_api_types::objects::{ContainerStatus, PortStatus, Task, TaskStatus, Version};
 use shoal_scheduler::{
     reconcile::DRAIN_LIMIT,
     sites,
@@ -18,55 +18,11 @@ use super::{task_notes::notes_about_data, task_template::Templates};
 use crate::{
     cluster::generic,
     http::date::rfc3339,
-    networks::{addresses::Addresses, network_attachment, network_attachment::NetworkAttachment},
+    networks::{addresses::Addresses, network_attachment},
 };
 
-/// Docker's `Task`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct TaskObject {
-    #[serde(rename = "ID")]
-    id: TaskId,
-    version: ObjectVersion,
-    created_at: String,
-    updated_at: String,
-    labels: BTreeMap<String, String>,
-    spec: Box<RawValue>,
-    #[serde(rename = "ServiceID")]
-    service_id: ServiceId,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    slot: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    job_iteration: Option<ObjectVersion>,
-    #[serde(rename = "NodeID", skip_serializing_if = "Option::is_none")]
-    node_id: Option<String>,
-    status: Status,
-    desired_state: TaskState,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    networks_attachments: Vec<NetworkAttachment>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    generic_resources: Option<GenericResources>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Status {
-    timestamp: String,
-    state: TaskState,
-    message: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    err: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    container_status: Option<ContainerStatus>,
-    port_status: Ports,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Ports {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ports: Vec<PortConfig>,
-}
+/// The template is passed on as text.
+pub(crate) type TaskObject = Task<Box<RawValue>>;
 
 /// The desired state of a task. On a dead node it is `shutdown`, as on Swarm.
 pub(crate) fn desired(task: &TaskView) -> TaskState {
@@ -173,124 +129,116 @@ fn notes_about_node(view: &ClusterView, task: &TaskView) -> Vec<String> {
         .collect()
 }
 
-impl TaskObject {
-    /// A task that a node reports.
-    pub(crate) fn reported(
-        view: &ClusterView,
-        task: &TaskView,
-        templates: &mut Templates<'_>,
-        addresses: &Addresses<'_>,
-    ) -> serde_json::Result<Self> {
-        let report = &*task.report;
-        let is_of_job = report.run > 0 || report.scheduled_for > 0;
-        let service = view
-            .services
-            .get(&report.service)
-            .filter(|service| is_up_to_date(task, Some(service)));
-        Ok(Self {
-            id: report.id,
-            version: version(report.state_at),
-            created_at: rfc3339(report.created_at),
-            updated_at: rfc3339(report.state_at),
-            labels: Default::default(),
-            spec: templates.of_task(report)?,
-            service_id: report.service,
-            slot: match report.run {
-                0 => number(report.slot),
-                // Swarm counts the runs of a job from 0.
-                run => number(report.slot).map(|_| run - 1),
+/// A task that a node reports.
+pub(crate) fn reported(
+    view: &ClusterView,
+    task: &TaskView,
+    templates: &mut Templates<'_>,
+    addresses: &Addresses<'_>,
+) -> serde_json::Result<TaskObject> {
+    let report = &*task.report;
+    let is_of_job = report.run > 0 || report.scheduled_for > 0;
+    let service = view
+        .services
+        .get(&report.service)
+        .filter(|service| is_up_to_date(task, Some(service)));
+    Ok(Task {
+        id: report.id.to_string(),
+        version: version(report.state_at),
+        created_at: rfc3339(report.created_at),
+        updated_at: rfc3339(report.state_at),
+        labels: Default::default(),
+        spec: templates.of_task(report)?,
+        service_id: report.service.to_string(),
+        slot: match report.run {
+            0 => number(report.slot),
+            // Swarm counts the runs of a job from 0.
+            run => number(report.slot).map(|_| run - 1),
+        },
+        job_iteration: iteration(view, report),
+        node_id: task.node.to_string(),
+        status: TaskStatus {
+            timestamp: rfc3339(report.state_at),
+            state: report.state.as_str().to_owned(),
+            message: report.message.clone(),
+            err: error_text(view, task),
+            container_status: container_status(report),
+            port_status: PortStatus {
+                ports: host_ports(report, service),
             },
-            job_iteration: iteration(view, report),
-            node_id: Some(task.node.to_string()),
-            status: Status {
-                timestamp: rfc3339(report.state_at),
-                state: report.state,
-                message: report.message.clone(),
-                err: error_text(view, task),
-                container_status: container_status(report),
-                port_status: Ports {
-                    ports: host_ports(report, service),
-                },
-            },
-            desired_state: match desired(task) {
-                // The task of a job is expected to complete.
-                TaskState::Running if is_of_job => TaskState::Complete,
-                _ if is_of_job && report.state == TaskState::Complete => TaskState::Complete,
-                desired => desired,
-            },
-            networks_attachments: network_attachment::of_task(view, addresses, task),
-            generic_resources: generic::of_task(&report.generic),
-        })
-    }
-
-    /// Replaces the time of creation, by which clients sort. See `creation_order.rs`.
-    pub(crate) fn with_creation(self, at: Duration) -> Self {
-        Self {
-            created_at: rfc3339(at),
-            ..self
+        },
+        desired_state: match desired(task) {
+            // The task of a job is expected to complete.
+            TaskState::Running if is_of_job => TaskState::Complete,
+            _ if is_of_job && report.state == TaskState::Complete => TaskState::Complete,
+            desired => desired,
         }
-    }
+        .as_str()
+        .to_owned(),
+        networks_attachments: network_attachment::of_task(view, addresses, task),
+        generic_resources: json!(generic::of_task(&report.generic)),
+    })
+}
 
-    /// A slot that waits for a node. Clients sort by the time of creation, so this time is not before the last change
-    /// of the slot's earlier tasks.
-    pub(crate) fn pending(
-        service: &ServiceView,
-        slot: &PendingSlot,
-        last: &LastChanges,
-        templates: &mut Templates<'_>,
-    ) -> serde_json::Result<Self> {
-        let last = last.get(&(slot.service, slot.slot)).copied();
-        let since = rfc3339(service.updated_at.max(last.unwrap_or_default()));
-        let node_id = match slot.slot {
-            Slot::Node(node) => Some(node.to_string()),
-            Slot::Number(_) => None,
-        };
-        Ok(Self {
-            id: pending_id(slot),
-            version: version(service.updated_at),
-            created_at: since.clone(),
-            updated_at: since.clone(),
-            labels: Default::default(),
-            spec: templates.of_new_task(service)?,
-            service_id: service.id,
-            slot: number(slot.slot),
-            job_iteration: service.job.map(|job| ObjectVersion {
-                index: Some(job.iteration),
-            }),
-            node_id,
-            status: Status {
-                timestamp: since,
-                state: TaskState::Pending,
-                message: "pending task scheduling".into(),
-                err: slot.reason.clone(),
-                container_status: None,
-                port_status: Ports { ports: Vec::new() },
-            },
-            desired_state: TaskState::Running,
-            networks_attachments: Vec::new(),
-            generic_resources: None,
-        })
-    }
+/// A slot that waits for a node. Clients sort by the time of creation, so this time is not before the last change
+/// of the slot's earlier tasks.
+pub(crate) fn pending(
+    service: &ServiceView,
+    slot: &PendingSlot,
+    last: &LastChanges,
+    templates: &mut Templates<'_>,
+) -> serde_json::Result<TaskObject> {
+    let last = last.get(&(slot.service, slot.slot)).copied();
+    let since = rfc3339(service.updated_at.max(last.unwrap_or_default()));
+    let node_id = match slot.slot {
+        Slot::Node(node) => node.to_string(),
+        Slot::Number(_) => String::new(),
+    };
+    Ok(Task {
+        id: pending_id(slot).to_string(),
+        version: version(service.updated_at),
+        created_at: since.clone(),
+        updated_at: since.clone(),
+        labels: Default::default(),
+        spec: templates.of_new_task(service)?,
+        service_id: service.id.to_string(),
+        slot: number(slot.slot),
+        job_iteration: service.job.map(|job| Version {
+            index: job.iteration,
+        }),
+        node_id,
+        status: TaskStatus {
+            timestamp: since,
+            state: TaskState::Pending.as_str().to_owned(),
+            message: "pending task scheduling".into(),
+            err: slot.reason.clone(),
+            container_status: None,
+            port_status: PortStatus { ports: Vec::new() },
+        },
+        desired_state: TaskState::Running.as_str().to_owned(),
+        networks_attachments: Vec::new(),
+        generic_resources: Value::Null,
+    })
 }
 
 /// A task's version. Tasks have no entry in the registry, so the version is the time of the last change, in
 /// milliseconds.
-fn version(changed_at: Duration) -> ObjectVersion {
-    ObjectVersion {
-        index: Some(u64::try_from(changed_at.as_millis()).unwrap_or(u64::MAX)),
+fn version(changed_at: Duration) -> Version {
+    Version {
+        index: u64::try_from(changed_at.as_millis()).unwrap_or(u64::MAX),
     }
 }
 
 /// The iteration of the job that a task belongs to. A task of an earlier iteration gets the number before the current
 /// one, because its real number is not known.
-fn iteration(view: &ClusterView, report: &TaskReport) -> Option<ObjectVersion> {
+fn iteration(view: &ClusterView, report: &TaskReport) -> Option<Version> {
     let service = view.services.get(&report.service)?;
     let job = service.job?;
     let index = match service.is_current(report) {
         true => job.iteration,
         false => job.iteration.saturating_sub(1),
     };
-    Some(ObjectVersion { index: Some(index) })
+    Some(Version { index })
 }
 
 fn number(slot: Slot) -> Option<u64> {
@@ -303,9 +251,9 @@ fn number(slot: Slot) -> Option<u64> {
 fn container_status(report: &TaskReport) -> Option<ContainerStatus> {
     let has_any = !report.container.is_empty() || report.exit_code.is_some();
     has_any.then(|| ContainerStatus {
-        container_id: Some(report.container.clone()),
-        pid: Some(report.pid.map_or(0, i64::from)),
-        exit_code: Some(report.exit_code.map_or(0, i64::from)),
+        container_id: report.container.clone(),
+        pid: report.pid.map_or(0, i64::from),
+        exit_code: report.exit_code.map_or(0, i64::from),
     })
 }
 

@@ -12,7 +12,7 @@ use super::{
     fixture::{Fixture, filters},
     sample::{EVERYWHERE, WAITING, WEB, node_id, sample_view, service, task},
 };
-use crate::{backend::reach::Reach, cluster::node_object::NodeObject};
+use crate::{backend::reach::Reach, cluster::node_object};
 
 async fn names(fixture: &Fixture, filter: Value) -> Vec<String> {
     let services = fixture
@@ -350,7 +350,7 @@ async fn a_node_without_an_engine_has_no_engine_version() {
 fn a_node_has_the_address_in_use_and_advice_if_it_is_out_of_reach() {
     let view = sample_view();
     let node = &view.nodes[&node_id(2)];
-    let shown = |reach: &Reach| serde_json::to_value(NodeObject::of(node, None, reach)).unwrap();
+    let shown = |reach: &Reach| serde_json::to_value(node_object::of(node, None, reach)).unwrap();
     let mut reach = Reach::default();
     let unused = shown(&reach);
     assert_eq!(unused["Shoal"]["Address"], "10.0.0.2:7900");
@@ -380,7 +380,7 @@ fn a_node_that_has_left_says_how_to_remove_it_instead_of_advice_about_firewalls(
     node.has_left = true;
     let mut reach = Reach::default();
     reach.failures.insert(node.id, "no answer".to_owned());
-    let shown = serde_json::to_value(NodeObject::of(&node, None, &reach)).unwrap();
+    let shown = serde_json::to_value(node_object::of(&node, None, &reach)).unwrap();
     let message = shown["Status"]["Message"].as_str().unwrap();
     assert!(message.ends_with(": shoal node rm host2"), "{message}");
     assert_eq!(shown["Shoal"]["HasLeft"], true);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::{extract::State, response::Response};
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
+use shoal_api_types::objects::Volume;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     spec::namespace,
@@ -120,16 +121,17 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
         .get(&node)
         .map_or(id.as_str(), |node| node.hostname.as_str());
     let first_used_at = found.copy_of.map(|at| rfc3339(Duration::from_millis(at)));
-    volumes.push(json!({
-        "Name": harmless(&found.name),
-        "NodeID": id,
-        "Node": name,
-        "Service": harmless(service),
-        "Slot": null,
-        "IsLeft": !is_used || found.copy_of.is_some() || found.is_partial,
-        "IsCopy": found.copy_of.is_some(),
-        "IsPartial": found.is_partial,
-        "Bytes": found.bytes,
-        "FirstUsedAt": first_used_at.or_else(|| found.created_at.as_deref().map(harmless)),
+    volumes.push(json!(Volume {
+        name: harmless(&found.name),
+        node_id: id.clone(),
+        node: name.to_owned(),
+        service: harmless(service),
+        slot: None,
+        is_left: !is_used || found.copy_of.is_some() || found.is_partial,
+        is_copy: found.copy_of.is_some(),
+        is_partial: found.is_partial,
+        bytes: found.bytes,
+        first_used_at: first_used_at.or_else(|| found.created_at.as_deref().map(harmless)),
+        ..Default::default()
     }));
 }

@@ -1,7 +1,7 @@
 //! `/shoal/v1/volumes/move?service=&slot=`: moves a slot with its data to another node.
 
 use axum::{extract::State, response::Response};
-use serde_json::json;
+use shoal_api_types::objects::MoveEstimate;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::{Order, OrderError},
@@ -113,11 +113,11 @@ pub(crate) async fn plan(
         .estimate(from.id, to, names.clone())
         .await
         .map_err(OrderError::Volume)?;
-    body::json(&json!({
-        "From": from.hostname,
-        "Volumes": names,
-        "Bytes": estimate.bytes,
-        "Rate": estimate.rate,
-        "Warnings": warnings,
-    }))
+    body::json(&MoveEstimate {
+        from: from.hostname.clone(),
+        volumes: names,
+        bytes: estimate.bytes,
+        rate: estimate.rate,
+        warnings,
+    })
 }

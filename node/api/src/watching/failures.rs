@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use axum::{extract::State, response::Response};
 use futures_util::future::join_all;
-use serde_json::{Value, json};
+use serde_json::json;
+use shoal_api_types::objects::TaskFailure;
 use shoal_host::wall_time;
 use shoal_runtime::{HealthCheck, LogOptions};
 use shoal_scheduler::{
@@ -109,7 +110,7 @@ fn object(
     others: usize,
     (lines, check): (Option<Vec<String>>, Option<HealthCheck>),
     now: Duration,
-) -> Value {
+) -> TaskFailure {
     let report = &failure.task.report;
     let mut text = failure.lines(view, now).to_vec();
     if others > 0 {
@@ -140,20 +141,22 @@ fn object(
             text.extend(lines.iter().map(|line| format!("    {line}")));
         }
     }
-    json!({
-        "ServiceID": failure.service.id,
-        "Name": failures::slot_name(view, failure.service, report.slot),
-        "TaskID": report.id,
-        "IsFailing": failure.is_failing,
-        "ExitCode": report.exit_code,
-        "Reason": failure.reason(),
-        "Restarts": failure.restarts,
-        "SecondsAgo": now.saturating_sub(report.state_at).as_secs(),
-        "NextTryInSeconds": failure.next_try().map(|at| at.saturating_sub(now).as_secs()),
-        "LastLines": lines,
-        "HealthCheck": check,
-        "Text": text,
-    })
+    TaskFailure {
+        service_id: failure.service.id.to_string(),
+        name: failures::slot_name(view, failure.service, report.slot),
+        task_id: report.id.to_string(),
+        is_failing: failure.is_failing,
+        exit_code: report.exit_code,
+        reason: failure.reason(),
+        restarts: failure.restarts,
+        seconds_ago: now.saturating_sub(report.state_at).as_secs(),
+        next_try_in_seconds: failure
+            .next_try()
+            .map(|at| at.saturating_sub(now).as_secs()),
+        last_lines: lines,
+        health_check: json!(check),
+        text,
+    }
 }
 
 fn shortened(line: &str) -> String {

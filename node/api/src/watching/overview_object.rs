@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
+use shoal_api_types::objects::{NodeOverview, NodeUsage, Overview, TaskOverview, spec};
 use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -47,8 +48,8 @@ pub(crate) fn of(handle: &Handle, usages: &Usages) -> Value {
                 .get(&one.id)
                 .filter(|_| one.status == NodeStatus::Ready),
         );
-        object["Address"] = json!(addresses.get(&one.id).or(one.addresses.first()));
-        object["StatusSince"] = json!(changes.get(&Subject::Node(one.id.to_string())));
+        object.address = addresses.get(&one.id).or(one.addresses.first()).copied();
+        object.status_since = changes.get(&Subject::Node(one.id.to_string())).copied();
         object
     });
     let services = view.services.values().map(|one| {
@@ -60,54 +61,67 @@ pub(crate) fn of(handle: &Handle, usages: &Usages) -> Value {
         )
     });
     let alarms = handle.monitor.observations.borrow().alarms.clone();
-    json!({
-        "Time": now.as_secs(),
-        "NodeID": view.this_node.to_string(),
-        "Nodes": Vec::from_iter(nodes),
-        "Services": Vec::from_iter(services),
-        "Tasks": tasks,
-        "TasksLeftOut": left_out,
-        "Links": links(&view, usages),
-        "Alarms": Vec::from_iter(alarms.into_values()),
-        "Warnings": view.warnings,
-        "Protection": handle.protection(),
-        "TimelineVersion": timeline.back().map(|last| format!("{} {} {}", timeline.len(), last.time, last.text.len())),
+    json!(Overview {
+        time: now.as_secs(),
+        node_id: view.this_node.to_string(),
+        nodes: Vec::from_iter(nodes),
+        services: Vec::from_iter(services),
+        tasks,
+        tasks_left_out: left_out,
+        links: links(&view, usages),
+        alarms: Vec::from_iter(alarms.into_values()),
+        warnings: view.warnings.clone(),
+        protection: json!(handle.protection()),
+        timeline_version: timeline.back().map(|last| format!(
+            "{} {} {}",
+            timeline.len(),
+            last.time,
+            last.text.len()
+        ))
     })
 }
 
-fn node(node: &NodeView, usage: Option<&Result<Usage, String>>) -> Value {
+fn node(node: &NodeView, usage: Option<&Result<Usage, String>>) -> NodeOverview {
     let troubles = node
         .port_troubles
         .iter()
         .map(|trouble| &trouble.words)
         .chain([&node.facts.engine_trouble]);
-    let measured = usage.and_then(|usage| usage.as_ref().ok()).map(|usage| {
-        json!({
-            "Load": usage.load,
-            "Processor": usage.processor,
-            "MemoryBytes": usage.memory_bytes,
-            "MemoryUsedBytes": usage.memory_used_bytes,
-            "Disks": usage.disks,
-            "UptimeSeconds": usage.uptime_seconds,
-        })
-    });
-    json!({
-        "ID": node.id.to_string(),
-        "Name": if node.hostname.is_empty() { node.id.to_string() } else { node.hostname.clone() },
-        "Status": status_word(node),
-        "Availability": node.spec.availability,
-        "Role": node.spec.role,
-        "Addresses": node.addresses,
-        "Version": node.facts.agent_version,
-        "EngineVersion": node.facts.engine_version,
-        "HasLostEngine": node.facts.has_lost_engine(),
-        "Architecture": node.facts.architecture,
-        "Processors": node.facts.nano_cpus as f64 / 1e9,
-        "JoinedAt": node.created_at.as_secs(),
-        "Troubles": Vec::from_iter(troubles.filter(|words| !words.is_empty())),
-        "Usage": measured,
-        "UsageTrouble": usage.and_then(|usage| usage.as_ref().err()),
-    })
+    let measured = usage
+        .and_then(|usage| usage.as_ref().ok())
+        .map(|usage| NodeUsage {
+            load: usage.load,
+            processor: usage.processor,
+            memory_bytes: usage.memory_bytes,
+            memory_used_bytes: usage.memory_used_bytes,
+            disks: usage.disks.clone(),
+            uptime_seconds: usage.uptime_seconds,
+        });
+    NodeOverview {
+        id: node.id.to_string(),
+        name: if node.hostname.is_empty() {
+            node.id.to_string()
+        } else {
+            node.hostname.clone()
+        },
+        status: status_word(node).to_owned(),
+        availability: spec::word(node.spec.availability),
+        role: node.spec.role.clone(),
+        addresses: node.addresses.clone(),
+        version: node.facts.agent_version.clone(),
+        engine_version: node.facts.engine_version.clone(),
+        has_lost_engine: node.facts.has_lost_engine(),
+        architecture: node.facts.architecture.clone(),
+        processors: node.facts.nano_cpus as f64 / 1e9,
+        joined_at: node.created_at.as_secs(),
+        troubles: troubles
+            .filter(|words| !words.is_empty())
+            .cloned()
+            .collect(),
+        usage: measured,
+        usage_trouble: usage.and_then(|usage| usage.as_ref().err()).cloned(),
+        ..Default::default()
+    }
 }
 
 /// The status of a node in one word.
@@ -166,7 +180,11 @@ fn shown_image(image: &str) -> &str {
 }
 
 /// The tasks that have not ended, the last one of slots that have given up, and slots that wait for a node.
-fn tasks(view: &ClusterView, usages: &Usages, failures: &Failures<'_>) -> (Vec<Value>, usize) {
+fn tasks(
+    view: &ClusterView,
+    usages: &Usages,
+    failures: &Failures<'_>,
+) -> (Vec<TaskOverview>, usize) {
     let is_pending = |task: &TaskView| {
         view.pending
             .iter()
@@ -194,14 +212,13 @@ fn tasks(view: &ClusterView, usages: &Usages, failures: &Failures<'_>) -> (Vec<V
     let count = shown.len() + view.pending.len();
     let pending = view.pending.iter().filter_map(|slot| {
         let mut object = slot_object(view, (slot.service, slot.slot), failures)?;
-        object["ID"] = json!(task_object::pending_id(slot));
-        object["State"] = "pending".into();
-        object["Since"] = json!(
-            view.pending_since
-                .get(&(slot.service, slot.slot))
-                .map(Duration::as_secs)
-        );
-        object["Note"] = shortened(&slot.reason);
+        object.id = task_object::pending_id(slot).to_string();
+        object.state = "pending".into();
+        object.since = view
+            .pending_since
+            .get(&(slot.service, slot.slot))
+            .map(Duration::as_secs);
+        object.note = shortened(&slot.reason);
         Some(object)
     });
     let reported = shown.into_iter().filter_map(|task| {
@@ -210,19 +227,16 @@ fn tasks(view: &ClusterView, usages: &Usages, failures: &Failures<'_>) -> (Vec<V
         let usage = usages
             .get(&task.node)
             .and_then(|usage| usage.as_ref().ok()?.tasks.get(&report.id.to_string()));
-        object["ID"] = json!(report.id);
-        object["NodeID"] = task.node.to_string().into();
-        object["State"] = report.state.as_str().into();
-        object["Since"] = report.state_at.as_secs().into();
-        object["Note"] = shortened(&task_object::error_text(view, task));
-        object["Restarts"] = object["Restarts"]
-            .as_u64()
-            .unwrap_or(0)
-            .max(report.restarts)
-            .into();
-        object["Container"] =
-            json!(Some(&report.container).filter(|id| id.len() == 64 && report.pid.is_some()));
-        object["Usage"] = json!(usage.filter(|_| !report.state.is_terminal()));
+        object.id = report.id.to_string();
+        object.node_id = task.node.to_string();
+        object.state = report.state.as_str().into();
+        object.since = report.state_at.as_secs().into();
+        object.note = shortened(&task_object::error_text(view, task));
+        object.restarts = object.restarts.max(report.restarts);
+        object.container = Some(&report.container)
+            .filter(|id| id.len() == 64 && report.pid.is_some())
+            .cloned();
+        object.usage = usage.filter(|_| !report.state.is_terminal()).copied();
         Some(object)
     });
     (
@@ -231,26 +245,24 @@ fn tasks(view: &ClusterView, usages: &Usages, failures: &Failures<'_>) -> (Vec<V
     )
 }
 
-fn shortened(text: &str) -> Value {
-    text.chars()
-        .take(failures::REASON_MAX)
-        .collect::<String>()
-        .into()
+fn shortened(text: &str) -> String {
+    text.chars().take(failures::REASON_MAX).collect()
 }
 
 fn slot_object(
     view: &ClusterView,
     (service, slot): (ServiceId, Slot),
     failures: &Failures<'_>,
-) -> Option<Value> {
+) -> Option<TaskOverview> {
     let failure = failures.get(&(service, slot));
-    Some(json!({
-        "Name": slot_name(view, view.services.get(&service)?, slot),
-        "ServiceID": service,
-        "Slot": slot.to_string(),
-        "Restarts": failure.map_or(0, |failure| failure.restarts),
-        "IsFailing": failure.is_some_and(|failure| failure.is_failing),
-    }))
+    Some(TaskOverview {
+        name: slot_name(view, view.services.get(&service)?, slot),
+        service_id: service.to_string(),
+        slot: slot.to_string(),
+        restarts: failure.map_or(0, |failure| failure.restarts),
+        is_failing: failure.is_some_and(|failure| failure.is_failing),
+        ..Default::default()
+    })
 }
 
 /// Pairs of ready nodes: those that can't reach each other, and those with a connection. Of the two measurements of a

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use shoal_api_types::objects::{Volume, spec};
 use shoal_api_types::{
     contents::{Contents, Part, Summary},
     jobs::Job,
     repository::Repository,
 };
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 use shoal_scheduler::spec::ServiceSpec;
 
 use crate::{
@@ -138,7 +138,7 @@ pub(super) fn select(
     contents.parts.retain(|part| !part.slots.is_empty());
     contents
         .services
-        .retain(|spec| wanted.contains(spec.text("/Name")));
+        .retain(|spec| wanted.contains(spec::name(spec)));
     contents.images.retain(|one| {
         specs
             .iter()
@@ -168,7 +168,7 @@ pub(super) async fn restores(
     machines: &[Machine],
     only: Option<&Machine>,
 ) -> Result<Vec<Restore>, CliError> {
-    let known: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
+    let known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     let mut restores: Vec<Restore> = Vec::new();
     for part in contents.parts.iter().cloned() {
         let Some(machine) =
@@ -219,7 +219,7 @@ fn machine_for<'a>(
     contents: &Contents,
     machines: &'a [Machine],
     only: Option<&Machine>,
-    known: &[Value],
+    known: &[Volume],
     planned: &[Restore],
 ) -> Option<&'a Machine> {
     let names: Vec<&str> = part
@@ -229,15 +229,13 @@ fn machine_for<'a>(
         .collect();
     let used = known
         .iter()
-        .filter(|one| one["IsLeft"] == false && names.contains(&name_of(one).as_str()));
-    let (own, others): (Vec<&Value>, Vec<&Value>) = used.partition(|one| {
+        .filter(|one| !one.is_left && names.contains(&name_of(one).as_str()));
+    let (own, others): (Vec<&Volume>, Vec<&Volume>) = used.partition(|one| {
         let mut slots = part.slots.iter();
-        slots.any(|(service, slot)| {
-            one["Service"] == *service && *slot == one.text("/Slot").parse().ok()
-        })
+        slots.any(|(service, slot)| one.service == *service && *slot == one.slot().parse().ok())
     });
-    let is_on = |volumes: &[&Value], machine: &Machine| {
-        volumes.iter().any(|one| one["NodeID"] == machine.id)
+    let is_on = |volumes: &[&Volume], machine: &Machine| {
+        volumes.iter().any(|one| one.node_id == machine.id)
     };
     let given = |machine: &'a Machine| {
         planned

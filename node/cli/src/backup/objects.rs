@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use shoal_api_types::objects::{File, FileContents, Network, spec};
 use shoal_api_types::{contents::Contents, jobs::Job};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
+use shoal_scheduler::spec::{NetworkAttachment, NetworkSpec};
 use shoal_scheduler::{sites::SiteSecret, spec::FileSpec};
 
 use crate::{
@@ -69,10 +71,14 @@ impl Objects {
             (Kind::Secret, &contents.secrets),
             (Kind::Config, &contents.configs),
         ] {
-            let existing: Vec<Value> = session.client.get(kind.path()).await?;
+            let existing: Vec<File> = session.client.get(kind.path()).await?;
             let (had, has) = (
                 Vec::from_iter(files.iter().filter_map(site_secret)),
-                Vec::from_iter(existing.iter().filter_map(|one| site_secret(&one["Spec"]))),
+                Vec::from_iter(
+                    existing
+                        .iter()
+                        .filter_map(|one| site_secret(one.spec.json())),
+                ),
             );
             for spec in files {
                 if let Some(secret) = site_secret(spec).filter(|_| kind == Kind::Secret) {
@@ -85,13 +91,13 @@ impl Objects {
                     );
                     continue;
                 }
-                let name = spec.text("/Name");
-                let found = existing.iter().find(|one| one["Spec"]["Name"] == name);
+                let name = spec::name(spec);
+                let found = existing.iter().find(|one| one.spec.name == name);
                 let is_used = refer(
                     &mut contents.services,
                     kind,
                     name,
-                    found.map_or("", |one| one.text("/ID")),
+                    found.map_or("", |one| one.id.as_str()),
                 );
                 match found {
                     _ if !(takes_all || is_used || certificates.iter().any(|one| one == name)) => {}
@@ -123,7 +129,7 @@ impl Objects {
         services: &mut [Value],
     ) -> Result<(), CliError> {
         let creating =
-            |kind: &str, spec: &Value| format!("Creating {kind} {}", harmless(spec.text("/Name")));
+            |kind: &str, spec: &Value| format!("Creating {kind} {}", harmless(spec::name(spec)));
         for name in &self.kept {
             session.out.note(&format!(
                 "Keeping {}, which exists: its value may differ from that in the backup",
@@ -140,12 +146,7 @@ impl Objects {
                 .client
                 .post(format!("{}/create", kind.path()), Some(spec))
                 .await?;
-            refer(
-                services,
-                *kind,
-                spec.text("/Name"),
-                written.body.text("/ID"),
-            );
+            refer(services, *kind, spec::name(spec), &written.id()?);
         }
         for spec in &self.of_sites {
             session.out.note(&creating("secret", spec))?;
@@ -154,7 +155,7 @@ impl Objects {
                 None,
                 &Job::RestoreSiteSecret {
                     spec: file_spec(spec),
-                    data: spec.text("/Data").to_owned(),
+                    data: spec::read::<FileContents>(spec).data,
                 },
             )
             .await?;
@@ -175,26 +176,29 @@ async fn missing_networks(
         .iter_mut()
         .filter_map(|spec| spec.pointer_mut("/TaskTemplate/Networks")?.as_array_mut());
     for network in lists.flatten() {
-        if let Some(spec) = contents.networks.get(network.text("/Target")) {
+        if let Some(spec) = contents
+            .networks
+            .get(&spec::read::<NetworkAttachment>(network).target)
+        {
             network["Target"] = spec["Name"].clone();
         }
-        used.insert(network.text("/Target").to_owned());
+        used.insert(spec::read::<NetworkAttachment>(network).target);
     }
-    let existing: Vec<Value> = session.client.get("/networks").await?;
+    let existing: Vec<Network> = session.client.get("/networks").await?;
     let mut missing = Vec::from_iter(
         contents
             .networks
             .values()
             .filter(|spec| {
-                (takes_all || used.contains(spec.text("/Name")))
+                (takes_all || used.contains(spec::name(spec)))
                     && !existing
                         .iter()
-                        .any(|one| one["Name"] == spec["Name"] && one["Scope"] == "swarm")
+                        .any(|one| one.name == spec["Name"] && one.scope == "swarm")
             })
             .cloned(),
     );
     // A network that names its subnet must get it before another one does.
-    missing.sort_by_key(|spec| !spec.has("/IPAM/Config/0"));
+    missing.sort_by_key(|spec| spec::read::<NetworkSpec>(spec).ipam.config.is_empty());
     missing
         .iter_mut()
         .for_each(|spec| spec["Driver"] = json!("overlay"));

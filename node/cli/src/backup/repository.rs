@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serde_json::Value;
+use shoal_api_types::objects::Info;
 use shoal_api_types::repository::{Folder, Location, Repository};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 
 use super::super::session::Session;
 
@@ -61,8 +61,8 @@ impl RepositoryArgs {
         let missing =
             || CliError::usage("name the repository with --repo, or set RESTIC_REPOSITORY");
         let (place, password) = (self.repo.as_deref().ok_or_else(missing)?, self.password()?);
-        let info: Value = session.client.get("/info").await?;
-        let node = info.text("/Swarm/NodeID").to_owned();
+        let info: Info = session.client.get("/info").await?;
+        let node = info.swarm.node_id.clone();
         let location = match place.split_once(':') {
             Some((kind, _)) if kind != "local" && !kind.contains('/') => {
                 Location::Remote(place.to_owned())

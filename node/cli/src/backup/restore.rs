@@ -5,8 +5,9 @@
 
 use clap::Args;
 use serde_json::{Value, json};
+use shoal_api_types::objects::{Me, spec};
 use shoal_api_types::{contents::Contents, jobs::Job, repository::Repository};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_scheduler::spec::ServiceSpec;
 
 use super::{choosing, objects::Objects, repository::RepositoryArgs, settings};
@@ -14,7 +15,7 @@ use crate::{
     file,
     format::words::harmless,
     plan, restoring,
-    restoring::{Machine, Restore, job, read},
+    restoring::{Machine, Restore, job},
     session::Session,
 };
 
@@ -72,9 +73,9 @@ impl Checked {
         let objects = Objects::missing(session, &mut contents, args.services.is_empty()).await?;
         let mut changes = objects.planned();
         for spec in &contents.services {
-            let existing = restoring::service(session, spec.text("/Name")).await?;
+            let existing = restoring::service(session, spec::name(spec)).await?;
             changes.push(plan::planned_change(
-                existing.as_ref().map(|one| one.text("/ID")),
+                existing.as_ref().map(|one| one.id.as_str()),
                 Some(spec),
             ));
         }
@@ -98,9 +99,8 @@ impl Checked {
             let name = harmless(one.image.split('@').next().unwrap_or_default());
             let able = self.machines.iter().filter(|machine| machine.is_ready);
             let is_alike = |machine: &&Machine| {
-                shoal_host::architecture::word_of(
-                    machine.object.text("/Description/Platform/Architecture"),
-                ) == one.architecture
+                shoal_host::architecture::word_of(&machine.object.description.platform.architecture)
+                    == one.architecture
             };
             let Some(machine) = able.max_by_key(is_alike) else {
                 continue;
@@ -159,7 +159,7 @@ impl Mark {
 }
 
 pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(), CliError> {
-    if session.client.get::<Value>("/shoal/v1/me").await?["IsLocked"] == true {
+    if session.client.get::<Me>("/shoal/v1/me").await?.is_locked {
         return Err(CliError::failed(
             "this cluster is locked: an admin must unlock it for a restore",
         ));
@@ -279,11 +279,11 @@ async fn check_existing(
         }
     }
     let mut existing = Vec::new();
-    for name in contents.services.iter().map(|spec| spec.text("/Name")) {
+    for name in contents.services.iter().map(|spec| spec::name(spec)) {
         let Some(service) = restoring::service(session, name).await? else {
             continue;
         };
-        existing.push(read(&service["Spec"]).served_volume().map_or_else(
+        existing.push(service.spec.served_volume().map_or_else(
             || format!("service {name}"),
             |volume| format!("the shared volume {volume}"),
         ));

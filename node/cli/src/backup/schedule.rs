@@ -5,12 +5,13 @@ use std::time::Duration;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use clap::Args;
 use serde_json::{Value, json};
+use shoal_api_types::objects::{File, FileContents, Info, spec};
 use shoal_api_types::{
     jobs::{Job, Schedule},
     protection::LastBackup,
     repository::{Location, Repository},
 };
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values;
 use shoal_scheduler::{spec::quantity, volume::SCHEDULE_LABEL};
 
@@ -51,7 +52,7 @@ pub(super) async fn run(session: &mut Session, args: &ScheduleArgs) -> Result<()
         (None, false) => {
             return show(
                 session,
-                earlier.iter().max_by_key(|one| one.text("/CreatedAt")),
+                earlier.iter().max_by_key(|one| one.created_at.as_str()),
             )
             .await;
         }
@@ -61,7 +62,7 @@ pub(super) async fn run(session: &mut Session, args: &ScheduleArgs) -> Result<()
     for secret in earlier {
         session
             .client
-            .delete(Target::new("/secrets").segment(secret.text("/ID")))
+            .delete(Target::new("/secrets").segment(&secret.id))
             .await?;
     }
     if args.off {
@@ -97,9 +98,9 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
     store(session, &schedule, node).await
 }
 
-async fn secrets(session: &Session) -> Result<Vec<Value>, CliError> {
-    let mut all: Vec<Value> = session.client.get("/secrets").await?;
-    all.retain(|secret| secret["Spec"]["Labels"][SCHEDULE_LABEL].is_string());
+async fn secrets(session: &Session) -> Result<Vec<File>, CliError> {
+    let mut all: Vec<File> = session.client.get("/secrets").await?;
+    all.retain(|secret| secret.spec.labels.contains_key(SCHEDULE_LABEL));
     Ok(all)
 }
 
@@ -120,8 +121,9 @@ pub(super) async fn restore(
         },
     )
     .await?;
+    let secret: FileContents = spec::read(secret);
     let schedule = BASE64
-        .decode(secret.text("/Data"))
+        .decode(&secret.data)
         .ok()
         .and_then(|json| serde_json::from_slice::<Schedule>(&json).ok());
     let schedule = match schedule {
@@ -132,12 +134,12 @@ pub(super) async fn restore(
         },
         Some(old) if matches!(old.repository.location, Location::Remote(_)) => old,
         _ => {
-            let words = harmless(secret["Labels"][WORDS_LABEL].as_str().unwrap_or_default());
+            let words = harmless(secret.labels.get(WORDS_LABEL).map_or("", String::as_str));
             return session.out.note(&format!("warning: set the schedule of backups again, on the machine with its folder. It was: {words}"));
         }
     };
-    let info: Value = session.client.get("/info").await?;
-    store(session, &schedule, info.text("/Swarm/NodeID").to_owned()).await
+    let info: Info = session.client.get("/info").await?;
+    store(session, &schedule, info.swarm.node_id.clone()).await
 }
 
 /// `node`: the id of the node that makes the backups.
@@ -164,11 +166,11 @@ async fn store(session: &mut Session, schedule: &Schedule, node: String) -> Resu
 }
 
 /// Fails if the last backup has failed, so that a monitoring script can use the exit status.
-async fn show(session: &mut Session, secret: Option<&Value>) -> Result<(), CliError> {
+async fn show(session: &mut Session, secret: Option<&File>) -> Result<(), CliError> {
     let Some(secret) = secret else {
         return session.out.line("No backups are scheduled");
     };
-    let label = |name: &str| secret["Spec"]["Labels"][name].as_str().unwrap_or_default();
+    let label = |name: &str| secret.spec.labels.get(name).map_or("", String::as_str);
     let machines = restoring::machines(session).await?;
     let own = machines.iter().find(|one| one.id == label(SCHEDULE_LABEL));
     let name = own.map_or("a removed node", |one| &one.name);
@@ -183,7 +185,7 @@ async fn show(session: &mut Session, secret: Option<&Value>) -> Result<(), CliEr
         .filter(|one| one.is_ready && (!is_up || one.id == label(SCHEDULE_LABEL)))
     {
         let found: LastBackup = job(session, Some(&machine.id), &Job::LastBackup).await?;
-        if found.schedule == secret.text("/ID") && found.at >= last.at {
+        if found.schedule == secret.id.as_str() && found.at >= last.at {
             last = found;
         }
     }

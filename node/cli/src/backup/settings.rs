@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
+use shoal_api_types::objects::{Me, NamespaceQuota, User, spec};
 use shoal_api_types::{contents::Contents, jobs::Job, repository::Repository};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
-use shoal_scheduler::{access::Grant, spec::ServiceSpec};
+use shoal_scheduler::spec::ServiceSpec;
 
 use super::schedule;
 use crate::{
@@ -25,7 +25,7 @@ pub(super) fn rename_nodes(
     restores: &[Restore],
 ) -> Result<(), CliError> {
     for spec in &mut contents.services {
-        let service = harmless(spec.text("/Name"));
+        let service = harmless(spec::name(spec));
         let home = restores
             .iter()
             .find(|one| one.slots.iter().any(|(name, _)| *name == service))
@@ -69,7 +69,7 @@ pub(super) async fn check_people(
     session: &Session,
     contents: &mut Contents,
 ) -> Result<(), CliError> {
-    if session.client.get::<Value>("/shoal/v1/me").await?["Cluster"] == contents.cluster {
+    if session.client.get::<Me>("/shoal/v1/me").await?.cluster == contents.cluster {
         (
             contents.people,
             contents.quotas,
@@ -77,19 +77,15 @@ pub(super) async fn check_people(
             contents.workers,
         ) = Default::default();
     }
-    let (people, quotas): (Vec<Value>, Vec<Value>) = (
+    let (people, quotas): (Vec<User>, Vec<NamespaceQuota>) = (
         session.client.get("/shoal/v1/people").await?,
         session.client.get("/shoal/v1/quotas").await?,
     );
-    let people = Vec::from_iter(
-        people
-            .iter()
-            .filter_map(|one| Grant::deserialize(&one["Grant"]).ok()),
-    );
+    let people = Vec::from_iter(people.into_iter().map(|one| one.grant));
     let now = Duration::from_secs((session.now)().as_second().unsigned_abs());
     contents
         .quotas
-        .retain(|name, _| quotas.iter().all(|one| one["Namespace"] != *name));
+        .retain(|name, _| quotas.iter().all(|one| one.namespace != *name));
     contents.people.retain(|old| {
         !old.has_expired(now)
             && !people
@@ -197,7 +193,7 @@ async fn label_nodes(
     contents: &Contents,
 ) -> Result<(), CliError> {
     for machine in machines {
-        let mut spec = machine.object["Spec"].clone();
+        let mut spec = machine.object.spec.json().clone();
         for (label, value) in contents
             .node_labels
             .get(&machine.name)
@@ -208,7 +204,7 @@ async fn label_nodes(
                 spec["Labels"][label] = json!(value);
             }
         }
-        if spec != machine.object["Spec"] {
+        if spec != *machine.object.spec.json() {
             let target = Target::update("/nodes", &machine.object, WriteArgs::default());
             session.client.post(&target, Some(&spec)).await?;
         }

@@ -7,12 +7,11 @@ use std::{collections::BTreeSet, ffi::OsString, time::Duration};
 
 use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
-use serde_json::Value;
-use shoal_client::{client::AgentClient, json_fields::JsonFields};
+use serde::de::DeserializeOwned;
+use shoal_api_types::objects::{File, Network, Node, Service, Token};
+use shoal_client::client::AgentClient;
 use shoal_options::socket_address::DEFAULT_SOCKET;
 use tokio::time::timeout;
-
-use crate::stack::STACK_LABEL;
 
 /// The longest time that the user waits for names after pressing Tab.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -116,31 +115,24 @@ fn names(kind: Kind, socket: &str) -> BTreeSet<String> {
     let (Ok(runtime), Ok(address)) = (runtime, socket.parse()) else {
         return BTreeSet::new();
     };
-    let (path, field) = match kind {
-        Kind::Config => ("/configs", "/Spec/Name"),
-        Kind::Network => ("/networks", "/Name"),
-        Kind::Node => ("/nodes", "/Description/Hostname"),
-        Kind::Secret => ("/secrets", "/Spec/Name"),
-        Kind::Service => ("/services", "/Spec/Name"),
-        Kind::Stack => ("/services", ""),
-        Kind::Token => ("/shoal/v1/tokens", "/ID"),
-    };
-    let client = AgentClient::new(address);
-    let answer = runtime.block_on(async {
-        let answer = client.get::<Vec<Value>>(path);
-        timeout(ANSWER_TIME_MAX, answer).await
+    let client = &AgentClient::new(address);
+    let names = runtime.block_on(async {
+        match kind {
+            Kind::Config => list(client, "/configs", |one: File| one.spec.name.clone()).await,
+            Kind::Network => list(client, "/networks", |one: Network| one.name).await,
+            Kind::Node => list(client, "/nodes", |one: Node| one.description.hostname).await,
+            Kind::Secret => list(client, "/secrets", |one: File| one.spec.name.clone()).await,
+            Kind::Service => list(client, "/services", |one: Service| one.spec.name.clone()).await,
+            Kind::Stack => {
+                list(client, "/services", |one: Service| {
+                    one.spec.stack().unwrap_or_default().to_owned()
+                })
+                .await
+            }
+            Kind::Token => list(client, "/shoal/v1/tokens", |one: Token| one.id).await,
+        }
     });
-    let Ok(Ok(things)) = answer else {
-        return BTreeSet::new();
-    };
-    let named = things.iter().map(|thing| match kind {
-        Kind::Stack => stack_of(thing),
-        _ => thing.text(field),
-    });
-    named
-        .filter(|name| is_plain(name))
-        .map(str::to_owned)
-        .collect()
+    names.into_iter().filter(|name| is_plain(name)).collect()
 }
 
 /// Whether a name starts with a letter or digit, and has only letters, digits, `_`, `.` and `-`. Other names are not
@@ -150,10 +142,13 @@ fn is_plain(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
 
-fn stack_of(service: &Value) -> &str {
-    let labels = service.pairs("/Spec/Labels");
-    let stack = labels.into_iter().find(|(key, _)| *key == STACK_LABEL);
-    stack.map_or("", |(_, name)| name)
+async fn list<T: DeserializeOwned>(
+    client: &AgentClient,
+    path: &str,
+    name: fn(T) -> String,
+) -> Vec<String> {
+    let answer = timeout(ANSWER_TIME_MAX, client.get::<Vec<T>>(path)).await;
+    answer.into_iter().flatten().flatten().map(name).collect()
 }
 
 #[cfg(test)]

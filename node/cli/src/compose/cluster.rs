@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
+use shoal_api_types::objects::{Info, Node, Service, Task, Volume};
 use shoal_client::{
     client::AgentClient,
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_scheduler::{
@@ -26,7 +25,7 @@ pub(super) struct Deployed {
     /// Its name in the file.
     pub(super) name: String,
     /// The service as the API shows it.
-    pub(super) object: Value,
+    pub(super) object: Service,
     pub(super) spec: ServiceSpec,
 }
 
@@ -41,7 +40,7 @@ impl Deployed {
             .await?
             .into_iter()
             .filter_map(|object| {
-                let spec = ServiceSpec::deserialize(&object["Spec"]).ok()?;
+                let spec = ServiceSpec::deserialize(object.spec.json()).ok()?;
                 let name = spec
                     .name
                     .strip_prefix(&format!("{project}_"))
@@ -69,7 +68,7 @@ impl Deployed {
     }
 
     pub(super) fn id(&self) -> &str {
-        self.object.text("/ID")
+        self.object.id.as_str()
     }
 
     /// Its folders, each with the name of its anchor.
@@ -91,18 +90,15 @@ impl Deployed {
     }
 
     /// The newest task of each slot.
-    pub(super) async fn tasks(&self, client: &AgentClient) -> Result<Vec<Value>, CliError> {
-        let mut all: Vec<Value> = client
+    pub(super) async fn tasks(&self, client: &AgentClient) -> Result<Vec<Task>, CliError> {
+        let mut all: Vec<Task> = client
             .get(Target::new("/tasks").filtered(&Filters::default().and("service", self.id())))
             .await?;
         all.sort_by_key(recency);
-        let slot = |task: &Value| {
+        let slot = |task: &Task| {
             (
-                task.number("/Slot"),
-                self.spec
-                    .mode
-                    .is_global()
-                    .then(|| task.text("/NodeID").to_owned()),
+                task.slot.unwrap_or(0),
+                self.spec.mode.is_global().then(|| task.node_id.clone()),
             )
         };
         Ok(
@@ -119,18 +115,18 @@ impl Deployed {
     }
 }
 
-pub(super) fn has_ended(task: &Value) -> bool {
+pub(super) fn has_ended(task: &Task) -> bool {
     matches!(
-        task.text("/Status/State"),
+        task.status.state.as_str(),
         "complete" | "failed" | "shutdown" | "rejected" | "orphaned" | "remove"
     )
 }
 
 /// The state of a task in Compose's words, or why it does not run.
-pub(super) fn status(task: &Value) -> String {
-    let (message, error) = (task.text("/Status/Message"), task.text("/Status/Err"));
-    let has_container = !task.text("/Status/ContainerStatus/ContainerID").is_empty();
-    harmless(&match task.text("/Status/State") {
+pub(super) fn status(task: &Task) -> String {
+    let (message, error) = (task.status.message.as_str(), task.status.err.as_str());
+    let has_container = !task.container_id().is_empty();
+    harmless(&match task.status.state.as_str() {
         "running" => "Up".to_owned(),
         "starting" if message.contains(Extras::UNHEALTHY) => "Up (unhealthy)".to_owned(),
         "starting" if has_container => "Up (health: starting)".to_owned(),
@@ -139,23 +135,15 @@ pub(super) fn status(task: &Value) -> String {
         "failed" if error.starts_with(BAD_EXIT) => error.replacen(BAD_EXIT, "Exited", 1),
         "failed" if has_container => format!(
             "Exited ({})",
-            task.number("/Status/ContainerStatus/ExitCode")
+            task.status
+                .container_status
+                .as_ref()
+                .map_or(0, |status| status.exit_code)
         ),
         "shutdown" | "remove" => "Stopped".to_owned(),
         _ if error.is_empty() => message.to_owned(),
         state => format!("{state}: {error}"),
     })
-}
-
-/// A volume whose home the cluster knows.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub(super) struct Home {
-    pub(super) name: String,
-    #[serde(rename = "NodeID")]
-    pub(super) node: String,
-    pub(super) service: String,
-    pub(super) is_released: bool,
 }
 
 /// The machines, and the homes of data.
@@ -164,17 +152,17 @@ pub(super) struct Cluster {
     pub(super) me: String,
     /// Whether this command runs on the agent's machine.
     pub(super) is_local: bool,
-    pub(super) nodes: Vec<Value>,
+    pub(super) nodes: Vec<Node>,
     /// Those in use come first.
-    pub(super) homes: Vec<Home>,
+    pub(super) homes: Vec<Volume>,
 }
 
 impl Cluster {
     pub(super) async fn fetch(client: &AgentClient) -> Result<Self, CliError> {
-        let info: Value = client.get("/info").await?;
+        let info: Info = client.get("/info").await?;
         Ok(Self {
-            me: info.text("/Swarm/NodeID").to_owned(),
-            is_local: nix::unistd::gethostname().is_ok_and(|name| name == info.text("/Name")),
+            me: info.swarm.node_id.clone(),
+            is_local: nix::unistd::gethostname().is_ok_and(|name| name == info.name.as_str()),
             nodes: client.get("/nodes").await?,
             homes: client.get("/shoal/v1/volumes?homes-only=true").await?,
         })
@@ -185,42 +173,29 @@ impl Cluster {
         self.homes
             .iter()
             .find(|home| home.name == volume && !home.is_released)
-            .map(|home| home.node.as_str())
+            .map(|home| home.node_id.as_str())
     }
 
-    pub(super) fn node(&self, id: &str) -> &Value {
-        self.nodes
-            .iter()
-            .find(|node| node["ID"] == id)
-            .unwrap_or(&Value::Null)
+    pub(super) fn node(&self, id: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id == id)
     }
 
     pub(super) fn name_of(&self, id: &str) -> String {
-        harmless(
-            self.node(id)["Description"]["Hostname"]
-                .as_str()
-                .unwrap_or(id),
-        )
+        harmless(self.node(id).map_or(id, |node| &node.description.hostname))
     }
 
     /// Whether a service's constraints and platform allow a node.
     pub(super) fn suits(&self, id: &str, spec: &ServiceSpec) -> bool {
-        let node = self.node(id);
-        let labels = |path| {
-            node.pairs(path)
-                .into_iter()
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                .collect()
-        };
+        let node = self.node(id).cloned().unwrap_or_default();
         let node = placement::Node {
-            hostname: node.text("/Description/Hostname").to_owned(),
-            addresses: node.text("/Status/Addr").parse().into_iter().collect(),
-            labels: labels("/Spec/Labels"),
-            is_demoted: node["Spec"]["Role"] == "worker",
+            hostname: node.description.hostname.clone(),
+            addresses: node.status.addr.parse().into_iter().collect(),
+            labels: node.spec.labels.clone(),
+            is_demoted: node.spec.role == "worker",
             facts: NodeFacts {
-                architecture: node.text("/Description/Platform/Architecture").to_owned(),
-                os: node.text("/Description/Platform/OS").to_owned(),
-                engine_labels: labels("/Description/Engine/Labels"),
+                architecture: node.description.platform.architecture.clone(),
+                os: node.description.platform.os.clone(),
+                engine_labels: node.description.engine.labels,
                 // The agent checks the versions, and nodes look for devices only when a service asks for them.
                 feature_level: NodeFacts::FEATURE_LEVEL,
                 devices: spec

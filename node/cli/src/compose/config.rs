@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 
 use super::project::ProjectArgs;
 use crate::session::Session;
@@ -51,7 +51,10 @@ pub(super) fn run(
             .map(|one| one.image.as_str())
             .collect(),
         ConfigArgs { profiles: true, .. } => {
-            let active = section("services").flat_map(|(_, service)| service.texts("/profiles"));
+            let active = section("services")
+                .filter_map(|(_, service)| service["profiles"].as_array())
+                .flatten()
+                .filter_map(|name| name.as_str());
             active
                 .chain(loaded.inactive.values().flatten().map(String::as_str))
                 .collect()

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use shoal_api_types::objects::File;
 use shoal_api_types::protection::COPIES_LABEL;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_scheduler::{
     placement,
     spec::{DataPolicy, Mount, ServiceSpec},
@@ -45,7 +46,7 @@ pub(super) struct ProjectCopies {
     settings: BTreeMap<String, String>,
     name: String,
     /// The config that has the earlier options as its labels.
-    stored: Option<Value>,
+    stored: Option<File>,
 }
 
 impl ProjectCopies {
@@ -61,17 +62,15 @@ impl ProjectCopies {
             )
             .await?
         {
-            Ok(found) => Some(found.body),
+            Ok(found) => Some(found.read::<File>()?),
             // A role without configs can't have stored any options.
             Err(answer) if matches!(answer.status, 403 | 404) => None,
             Err(answer) => return Err(CliError::failed(answer.message)),
         };
-        let labels = stored
-            .iter()
-            .flat_map(|config| config.pairs("/Spec/Labels"));
         Ok(Self {
-            settings: labels
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            settings: stored
+                .iter()
+                .flat_map(|config| config.spec.labels.clone())
                 .collect(),
             name,
             stored,
@@ -122,12 +121,12 @@ impl ProjectCopies {
 
     pub(super) async fn store(&self, session: &Session) -> Result<(), CliError> {
         if let Some(config) = &self.stored {
-            if config["Spec"]["Labels"] == json!(self.settings) {
+            if config.spec.labels == self.settings {
                 return Ok(());
             }
             session
                 .client
-                .delete(Target::new("/configs").segment(config.text("/ID")))
+                .delete(Target::new("/configs").segment(&config.id))
                 .await?;
         }
         if self.is_on() {
@@ -159,8 +158,8 @@ impl ProjectCopies {
             cluster
                 .nodes
                 .iter()
-                .filter(|node| node["Spec"]["Role"] == "manager")
-                .map(|node| node.text("/ID")),
+                .filter(|node| node.spec.role == "manager")
+                .map(|node| node.id.as_str()),
         );
         for (index, (draft, spec)) in drafts.iter_mut().zip(&specs).enumerate() {
             draft.json["Labels"][COPIES_LABEL] = json!(count);

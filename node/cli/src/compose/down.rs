@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::Volume;
+use shoal_client::{error::CliError, query::Target};
 use shoal_compose::is_anonymous_volume;
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::{spec::Folder, volume};
@@ -159,18 +159,13 @@ async fn remove_volumes(
     names: &BTreeSet<String>,
     data: &[summary::Data<'_>],
 ) -> Result<(), CliError> {
-    let all: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
+    let all: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     let found = all
         .iter()
-        .filter(|one| names.contains(one.text("/Name")))
+        .filter(|one| names.contains(one.name.as_str()))
         .map(|one| {
-            let name = volume::name_on_engine(
-                one.text("/Name"),
-                one.text("/Service"),
-                one.text("/Slot"),
-                one.text("/Node"),
-            );
-            (name, one.text("/Node"), one.text("/NodeID"))
+            let name = volume::name_on_engine(&one.name, &one.service, one.slot(), &one.node);
+            (name, one.node.as_str(), one.node_id.as_str())
         });
     let began = Instant::now();
     for (name, node, id) in BTreeSet::from_iter(found) {

@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, stdin, stdout};
 
 use clap::Args;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 
 use super::{
     cluster::{Deployed, has_ended},
@@ -56,9 +56,9 @@ pub(super) async fn run(
         .await?;
     let live = tasks
         .iter()
-        .filter(|task| !has_ended(task) && args.index.is_none_or(|index| task["Slot"] == index));
+        .filter(|task| !has_ended(task) && args.index.is_none_or(|index| task.slot == Some(index)));
     let container = live
-        .map(|task| task.text("/Status/ContainerStatus/ContainerID"))
+        .map(|task| task.container_id())
         .find(|id| !id.is_empty());
     let container = container.ok_or_else(|| {
         CliError::failed(format!(

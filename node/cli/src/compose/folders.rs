@@ -8,7 +8,8 @@ use std::{
 };
 
 use serde_json::json;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::spec;
+use shoal_client::error::CliError;
 use shoal_compose::volume_name;
 use shoal_scheduler::spec::{Folder, Mount, MountType, ServiceSpec};
 
@@ -221,9 +222,7 @@ impl Folders<'_> {
             .is_some_and(|(_, folder)| folder.moves && folder.node != home);
         let moves = is_kept || has_moved || !name.ends_with(Folder::FIXED);
         Ok(match known {
-            Some((_, folder))
-                if !is_here(&folder.node) && !cluster.node(&folder.node).is_null() =>
-            {
+            Some((_, folder)) if !is_here(&folder.node) && cluster.node(&folder.node).is_some() => {
                 Folder { moves, ..folder }
             }
             _ => {
@@ -246,7 +245,7 @@ impl Folders<'_> {
     fn attach(&self, draft: &mut Draft, root: &Path, folder: Folder) {
         draft.change(MOUNTS, |mounts| {
             for mount in mounts.iter_mut().filter(|mount| mount["Type"] == "bind") {
-                if let Ok(below) = Path::new(mount.text("/Source")).strip_prefix(root) {
+                if let Ok(below) = Path::new(&spec::read::<Mount>(mount).source).strip_prefix(root) {
                     mount["Source"] = json!(PathBuf::from_iter(
                         Path::new(&folder.path).join(below).components()
                     ));

@@ -3,12 +3,12 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use serde_json::Value;
+use shoal_api_types::objects::{EngineVolume, EngineVolumes};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
+use shoal_scheduler::spec::Availability;
 use shoal_scheduler::{
     placement,
     spec::{DataPolicy, Folder, Mode, ServiceSpec},
@@ -139,18 +139,18 @@ impl Folders<'_> {
         let mut others = Vec::from_iter(&cluster.nodes);
         others.sort_by_key(|node| {
             (
-                node["Status"]["State"] != "ready",
-                node["Spec"]["Availability"] != "active",
-                node["ID"] != cluster.me,
+                node.status.state != "ready",
+                node.spec.availability != Availability::Active,
+                node.id != cluster.me,
             )
         });
         let mut candidates = earlier
             .iter()
             .map(String::as_str)
             .filter(|_| !is_released)
-            .chain(others.iter().map(|node| node.text("/ID")));
+            .chain(others.iter().map(|node| node.id.as_str()));
         let Some(suitable) = candidates.find(|id| {
-            !cluster.node(id).is_null() && members.iter().all(|spec| cluster.suits(id, spec))
+            cluster.node(id).is_some() && members.iter().all(|spec| cluster.suits(id, spec))
         }) else {
             return Err(CliError::failed(match members {
                 [only] => format!(
@@ -241,12 +241,12 @@ async fn check_volumes(
     for name in volumes(spec).filter(|name| cluster.homes.iter().all(|known| known.name != *name)) {
         let found = session
             .client
-            .find::<Value>(Target::new("/volumes").segment(name))
+            .find::<EngineVolume>(Target::new("/volumes").segment(name))
             .await;
         if found
             .ok()
             .flatten()
-            .is_some_and(|found| found["Labels"][super::takeover::PROJECT_LABEL].is_string())
+            .is_some_and(|found| found.labels.contains_key(super::takeover::PROJECT_LABEL))
         {
             return Err(CliError::failed(format!(
                 "service {} would start on {}, without the data that volume {name} has on this machine. Let it start here first: the data then moves with it",
@@ -270,12 +270,12 @@ async fn check_current(
     {
         let of_path = Filters::default().and("label", &format!("{}={path}", Folder::PATH_LABEL));
         // A node without an engine has no volumes.
-        let found: Value = session
+        let found: EngineVolumes = session
             .client
             .get(Target::new("/volumes").filtered(&of_path))
             .await
             .unwrap_or_default();
-        for name in found.list("/Volumes").iter().map(|one| one.text("/Name")) {
+        for name in found.volumes.iter().map(|one| one.name.as_str()) {
             if let Some(home) = cluster.home_of(name).filter(|home| *home != cluster.me) {
                 return Err(CliError::failed(format!(
                     "{path} is outdated: the current data is in volume {name} on {}. Start that project and bring the data back, or delete the volume",

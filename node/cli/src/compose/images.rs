@@ -8,10 +8,8 @@ use std::{
 
 use clap::Args;
 use serde_json::{Value, json};
-use shoal_client::{
-    error::{CliError, each},
-    json_fields::JsonFields,
-};
+use shoal_api_types::objects::ImageVolumes;
+use shoal_client::error::{CliError, each};
 use shoal_compose::{ANONYMOUS_LABEL, Origin, anonymous_volume};
 
 use super::{
@@ -198,7 +196,7 @@ async fn build(
 }
 
 /// What the cluster knows of an image. `None`: no manager has it.
-async fn describe(session: &Session, image: &str) -> Result<Option<Value>, CliError> {
+async fn describe(session: &Session, image: &str) -> Result<Option<ImageVolumes>, CliError> {
     session
         .client
         .find(format!("/distribution/{image}/json?volumes=true"))
@@ -267,7 +265,7 @@ pub(super) async fn add_volumes(
         let image = describe(session, &origins[&owner].image)
             .await?
             .unwrap_or_default();
-        let mut targets = image.texts("/Volumes");
+        let mut targets = Vec::from_iter(image.volumes.iter().flatten().map(String::as_str));
         // The image may be out of reach now.
         let before = now
             .iter()
@@ -276,7 +274,7 @@ pub(super) async fn add_volumes(
         targets.extend(
             before
                 .filter(|one| {
-                    !image.has("/Volumes") && one.volume_labels().contains_key(ANONYMOUS_LABEL)
+                    image.volumes.is_none() && one.volume_labels().contains_key(ANONYMOUS_LABEL)
                 })
                 .map(|one| one.target.as_str()),
         );
@@ -289,13 +287,10 @@ pub(super) async fn add_volumes(
                 .host_config
                 .get("Tmpfs")
                 .into_iter()
-                .flat_map(|all| all.pairs(""))
-                .map(|(path, _)| path);
-            let mounted = draft
-                .json
-                .list("/TaskTemplate/ContainerSpec/Mounts")
-                .iter()
-                .map(|one| one.text("/Target"));
+                .filter_map(Value::as_object)
+                .flat_map(|all| all.keys());
+            let mounts = draft.spec().task_template.container_spec.mounts;
+            let mounted = mounts.iter().map(|one| &one.target);
             if tmpfs
                 .chain(mounted)
                 .all(|path| Path::new(path) != Path::new(&target))

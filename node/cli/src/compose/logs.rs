@@ -6,8 +6,8 @@ use bytes::{Bytes, BytesMut};
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::Task;
+use shoal_client::{error::CliError, query::Target};
 use tokio::{signal::ctrl_c, time::sleep};
 
 use super::{Selection, cluster::Deployed};
@@ -191,13 +191,13 @@ impl Printer<'_> {
             )
             .unwrap_or_default();
             if !self.slots.contains_key(&task) {
-                let found: Option<Value> = session
+                let found: Option<Task> = session
                     .client
                     .find(Target::new("/tasks").segment(&task))
                     .await?;
                 self.slots.insert(
                     task.clone(),
-                    found.unwrap_or_default().number("/Slot").max(1),
+                    found.unwrap_or_default().slot.unwrap_or(0).max(1),
                 );
             }
             self.print(session, self.slots[&task], &parts.join(&b' '))?;

@@ -1,7 +1,8 @@
 //! `shoal compose ps`: the newest task of each replica of a project.
 
 use clap::Args;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Task, TaskStatus};
+use shoal_client::error::CliError;
 
 use super::{
     Selection,
@@ -54,34 +55,33 @@ pub(super) async fn run(
     let mut rows = Vec::new();
     for service in &services {
         let mut tasks = service.tasks(&session.client).await?;
-        tasks.extend(
-            tasks
-                .is_empty()
-                .then(|| serde_json::json!({"Status": {"State": "shutdown"}})),
-        );
+        tasks.extend(tasks.is_empty().then(|| Task {
+            status: TaskStatus {
+                state: "shutdown".to_owned(),
+                ..Default::default()
+            },
+            ..Default::default()
+        }));
         let ports = summary::ports(service, "*")
             .into_iter()
             .map(|(place, port)| format!("{place}->{}/{}", port.target_port, port.protocol));
         let ports = Vec::from_iter(ports).join(", ");
         for task in tasks.iter().filter(|task| args.all || !has_ended(task)) {
             rows.push(row([
-                (
-                    "ID",
-                    task.text("/Status/ContainerStatus/ContainerID").to_owned(),
-                ),
+                ("ID", task.container_id().to_owned()),
                 (
                     "Name",
-                    format!("{}.{}", service.spec.name, task.number("/Slot").max(1)),
+                    format!("{}.{}", service.spec.name, task.slot.unwrap_or(0).max(1)),
                 ),
                 ("Image", image(&service.spec.container().image)),
                 ("Service", service.name.clone()),
-                ("Node", cluster.name_of(task.text("/NodeID"))),
+                ("Node", cluster.name_of(&task.node_id)),
                 (
                     "State",
                     if has_ended(task) {
                         "exited"
                     } else {
-                        task.text("/Status/State")
+                        task.status.state.as_str()
                     }
                     .to_owned(),
                 ),

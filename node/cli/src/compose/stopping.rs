@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use shoal_api_types::objects::{Containers, Service, Task};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::WriteArgs;
@@ -75,11 +74,12 @@ pub(super) async fn until_stopped(
             Target::new("/shoal/v1/containers").filtered(&filters),
             Instant::now(),
         );
-        while session
+        while !session
             .client
-            .get::<Value>(&target)
+            .get::<Containers>(&target)
             .await?
-            .has("/Containers/0")
+            .containers
+            .is_empty()
         {
             if began.elapsed()
                 > service
@@ -109,7 +109,7 @@ pub(super) async fn stop(session: &mut Session, services: &[Deployed]) -> Result
                 .out
                 .line(&format!("Stopping service {}", service.spec.name))?;
             // An update may have ended meanwhile, which changes the version.
-            let now: Value = session
+            let now: Service = session
                 .client
                 .get(
                     Target::new("/services")
@@ -117,7 +117,7 @@ pub(super) async fn stop(session: &mut Session, services: &[Deployed]) -> Result
                         .with("as-written", true),
                 )
                 .await?;
-            let mut draft = Draft::new((service.name.clone(), now["Spec"].clone()));
+            let mut draft = Draft::new((service.name.clone(), now.spec.json().clone()));
             draft.json["Labels"][STOPPED_LABEL] = service.spec.mode.slots().to_string().into();
             match service.spec.mode.replicated {
                 Some(_) => draft.json["Mode"]["Replicated"]["Replicas"] = 0.into(),
@@ -142,8 +142,7 @@ pub(super) async fn needs_new_tasks(
     service: &Deployed,
 ) -> Result<bool, CliError> {
     let tasks = service.tasks(&session.client).await?;
-    let is_idle =
-        |task: &Value| super::cluster::has_ended(task) || task["Status"]["State"] == "pending";
+    let is_idle = |task: &Task| super::cluster::has_ended(task) || task.status.state == "pending";
     Ok(!service.spec.mode.is_job() && !tasks.is_empty() && tasks.iter().all(is_idle))
 }
 
@@ -184,7 +183,7 @@ pub(super) async fn start(
         {
             continue;
         }
-        let mut draft = Draft::new((service.name, service.object["Spec"].clone()));
+        let mut draft = Draft::new((service.name, service.object.spec.json().clone()));
         draft.force_update(&service.spec);
         draft.json["Labels"]
             .as_object_mut()

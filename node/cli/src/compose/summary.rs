@@ -6,9 +6,8 @@ use std::{
     time::Duration,
 };
 
-use serde::Deserialize;
 use shoal_api_types::protection::{COPIES_LABEL, Protection};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 use shoal_compose::ANONYMOUS_LABEL;
 use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::duration_text};
 
@@ -78,7 +77,7 @@ pub(super) fn data<'a>(services: &'a [Deployed], cluster: &Cluster) -> Vec<Data<
                 .homes
                 .iter()
                 .filter(|home| home.name == mount.source && !home.is_released);
-            let mut homes = BTreeSet::from_iter(homes.map(|home| home.node.clone()));
+            let mut homes = BTreeSet::from_iter(homes.map(|home| home.node_id.clone()));
             homes.extend(
                 service
                     .spec
@@ -129,15 +128,11 @@ pub(super) fn warn_of_outdated(
 /// The published ports of a service, each with an address on which it listens. `anywhere` stands for all addresses.
 pub(super) fn ports(service: &Deployed, anywhere: &str) -> Vec<(String, PortConfig)> {
     let extras = service.spec.extras();
-    let all = service
-        .object
-        .list("/Endpoint/Ports")
-        .iter()
-        .filter_map(|port| PortConfig::deserialize(port).ok());
+    let all = service.object.endpoint.ports.iter();
     let all = all.flat_map(|port| {
         let mut places = Vec::from_iter(
             extras
-                .addresses_of(&port)
+                .addresses_of(port)
                 .iter()
                 .map(|one| SocketAddr::new(*one, port.published_port).to_string()),
         );
@@ -161,7 +156,7 @@ async fn entrances(
         tasks
             .iter()
             .filter(|task| !has_ended(task))
-            .map(|task| task.text("/NodeID")),
+            .map(|task| task.node_id.as_str()),
     );
     let mut lines = Vec::from_iter(
         service
@@ -170,7 +165,7 @@ async fn entrances(
             .iter()
             .map(|site| format!("  {name}\thttps://{}\ton every machine", site.host)),
     );
-    let address = |node: &str| cluster.node(node).text("/Status/Addr");
+    let address = |node: &str| cluster.node(node).map_or("", |node| &node.status.addr);
     for (place, port) in ports(service, "").iter().take(PORTS_MAX) {
         let protocol = if port.protocol == Protocol::Tcp {
             String::new()
@@ -216,10 +211,7 @@ async fn entrances(
             )
         }));
     }
-    if tasks
-        .iter()
-        .any(|task| task["Status"]["State"] == "starting")
-    {
+    if tasks.iter().any(|task| task.status.state == "starting") {
         for line in &mut lines {
             line.push_str(", once its health check has passed");
         }
@@ -264,7 +256,7 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             .tasks(&session.client)
             .await?
             .iter()
-            .filter(|task| task["Status"]["State"] == "failed")
+            .filter(|task| task.status.state == "failed")
         {
             session.out.note(&format!(
                 "warning: service {0}: {1}. See shoal compose logs {0}",

@@ -9,12 +9,13 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use shoal_api_types::objects::{Container, Network, spec};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_compose::ANONYMOUS_LABEL;
+use shoal_scheduler::spec::{Mount, NetworkSpec};
 
 use super::{
     cluster::Deployed,
@@ -30,19 +31,23 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// What Docker Compose has of a project on the agent's machine.
 pub(super) struct Takeover {
     /// The newest come first. They depend on the older ones.
-    containers: Vec<Value>,
+    containers: Vec<Container>,
     of_project: Filters,
 }
 
-fn runs(container: &Value) -> bool {
+fn label<'a>(container: &'a Container, key: &str) -> &'a str {
+    container.labels.get(key).map_or("", String::as_str)
+}
+
+fn runs(container: &Container) -> bool {
     matches!(
-        container.text("/State"),
+        container.state.as_str(),
         "running" | "restarting" | "paused"
     )
 }
 
-fn name_of(container: &Value) -> String {
-    harmless(container.text("/Names/0").trim_start_matches('/'))
+fn name_of(container: &Container) -> String {
+    harmless(container.name())
 }
 
 impl Takeover {
@@ -57,11 +62,11 @@ impl Takeover {
                     .filtered(&of_project),
             )
             .await;
-        let mut containers: Vec<Value> = listed.unwrap_or_default();
+        let mut containers: Vec<Container> = listed.unwrap_or_default();
         // Tasks inherit the project's label from images that Compose has built.
         containers.retain(|one| {
-            one["Labels"]["com.docker.compose.config-hash"].is_string()
-                && one["Labels"]["com.docker.swarm.task.id"].is_null()
+            one.labels.contains_key("com.docker.compose.config-hash")
+                && !one.labels.contains_key("com.docker.swarm.task.id")
         });
         Self {
             containers,
@@ -72,11 +77,10 @@ impl Takeover {
     /// Says which containers would be stopped. `None`: none runs.
     pub(super) fn announcement(&self) -> Option<String> {
         let running = Vec::from_iter(self.containers.iter().filter(|one| runs(one)));
-        let folder = harmless(
-            running
-                .first()?
-                .text("/Labels/com.docker.compose.project.working_dir"),
-        );
+        let folder = harmless(label(
+            running.first()?,
+            "com.docker.compose.project.working_dir",
+        ));
         let names = Vec::from_iter(running.into_iter().map(name_of)).join(", ");
         Some(format!(
             "Docker Compose runs this project from {folder}: {names}. Taking it over stops these containers, and continues with their data. After that, use `docker compose up` only after `shoal compose down`."
@@ -95,12 +99,12 @@ impl Takeover {
                 one.volume_labels().contains_key(ANONYMOUS_LABEL) && !one.source.contains("{{")
             });
             let containers = self.containers.iter().filter(|one| {
-                one["Labels"][SERVICE_LABEL] == draft.name
-                    && one["Labels"]["com.docker.compose.oneoff"] != "True"
+                label(one, SERVICE_LABEL) == draft.name
+                    && label(one, "com.docker.compose.oneoff") != "True"
             });
             let before = containers
-                .flat_map(|one| one.list("/Mounts"))
-                .map(|one| (one.text("/Destination"), one.text("/Name")));
+                .flat_map(|one| &one.mounts)
+                .map(|one| (one.destination.as_str(), one.name.as_str()));
             let known = now
                 .map(|one| (one.target.as_str(), one.source.as_str()))
                 .chain(before.filter(|(_, name)| name.len() == 64));
@@ -120,7 +124,7 @@ impl Takeover {
         for draft in drafts {
             draft.change(MOUNTS, |mounts| {
                 for mount in mounts {
-                    if let Some(name) = names.get(mount.text("/Source")) {
+                    if let Some(name) = names.get(&spec::read::<Mount>(mount).source) {
                         mount["Source"] = (*name).into();
                     }
                 }
@@ -134,10 +138,10 @@ impl Takeover {
         session: &mut Session,
         volumes: &BTreeSet<String>,
     ) -> Result<(), CliError> {
-        let has_one = |one: &Value| {
-            one.list("/Mounts")
+        let has_one = |one: &Container| {
+            one.mounts
                 .iter()
-                .any(|mount| volumes.contains(mount.text("/Name")))
+                .any(|mount| volumes.contains(mount.name.as_str()))
         };
         for container in self
             .containers
@@ -149,7 +153,7 @@ impl Takeover {
                 .line(&format!("Removing container {}", name_of(container)))?;
             session
                 .client
-                .delete(Target::new("/containers").segment(container.text("/Id")))
+                .delete(Target::new("/containers").segment(&container.id))
                 .await?;
         }
         Ok(())
@@ -165,7 +169,7 @@ impl Takeover {
         for container in &self.containers {
             let target = |action| {
                 Target::new("/containers")
-                    .segment(container.text("/Id"))
+                    .segment(&container.id)
                     .segment(action)
             };
             // Otherwise the engine would start the container at the next boot, beside the task that has its data.
@@ -186,30 +190,32 @@ impl Takeover {
                 client.post(target("stop"), None).await?;
             }
         }
-        let needs_subnet = |network: &&Value| {
+        let needs_subnet = |network: &&Network| {
             plan.networks.iter().any(|(name, spec)| {
-                network["Name"] == *name
-                    && spec.as_ref().is_some_and(|spec| spec.has("/IPAM/Config/0"))
+                network.name == *name
+                    && spec
+                        .as_ref()
+                        .is_some_and(|spec| !spec::read::<NetworkSpec>(spec).ipam.config.is_empty())
             })
         };
-        let networks: Vec<Value> = client
+        let networks: Vec<Network> = client
             .get(Target::new("/networks").filtered(&self.of_project))
             .await?;
         for network in networks
             .iter()
-            .filter(|one| one["Scope"] == "local")
+            .filter(|one| one.scope == "local")
             .filter(needs_subnet)
         {
-            let target = || Target::new("/networks").segment(network.text("/Id"));
+            let target = || Target::new("/networks").segment(&network.id);
             for container in self
                 .containers
                 .iter()
-                .filter(|one| one["NetworkSettings"]["Networks"][network.text("/Name")].is_object())
+                .filter(|one| one.network_settings.networks.contains_key(&network.name))
             {
                 client
                     .post(
                         target().segment("disconnect"),
-                        Some(&json!({"Container": container["Id"], "Force": true})),
+                        Some(&json!({"Container": container.id, "Force": true})),
                     )
                     .await?;
             }

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::Network;
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::{WriteArgs, span};
 
 use super::{
@@ -209,7 +209,7 @@ async fn plan(
         .iter_mut()
         .filter(|(name, _)| !name.starts_with(&format!("{}_", project.name())))
     {
-        let found: Option<Value> = session
+        let found: Option<Network> = session
             .client
             .find(
                 Target::new("/networks")
@@ -217,7 +217,7 @@ async fn plan(
                     .with("scope", "swarm"),
             )
             .await?;
-        spec.take_if(|_| found.is_some_and(|found| found.text("/Name") == name));
+        spec.take_if(|_| found.is_some_and(|found| found.name == *name));
     }
     Ok(plan)
 }

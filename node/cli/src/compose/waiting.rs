@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
 
 use crate::{
@@ -18,7 +18,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 pub(super) async fn wait_for(
     session: &mut Session,
     services: Vec<String>,
-    before: &[Value],
+    before: &[Service],
     goal: Goal,
     limit: Duration,
 ) -> Result<(), CliError> {

@@ -10,9 +10,10 @@ use std::{
 use axum::body::Body;
 use hyper::{Request, Response, body::Incoming, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
+use serde::Deserialize;
 use serde_json::Value;
+use shoal_api_types::objects::Me;
 use shoal_api_types::signing::{Login, PERSON_HEADER, Proof};
-use shoal_client::json_fields::JsonFields;
 use shoal_host::entropy;
 use shoal_membership::{NodeId, SecretKey};
 use shoal_net::person::{self, PersonConnection};
@@ -57,7 +58,7 @@ pub(super) struct Link {
     pub(super) key: OwnKey,
     pub(super) grant: Grant,
     /// The node's answer to `/shoal/v1/me`.
-    pub(super) about: Value,
+    pub(super) about: Me,
 }
 
 impl Link {
@@ -102,7 +103,7 @@ impl Link {
             login,
             key: keys[0].clone(),
             grant: Grant::default(),
-            about: Value::Null,
+            about: Me::default(),
         };
         let mut failure = String::new();
         for key in &keys {
@@ -158,18 +159,22 @@ impl Link {
             axum::body::to_bytes(Body::new(answer.into_body()), ANSWER_BYTES_MAX),
         )
         .await;
-        let about: Value = bytes
+        let body: Value = bytes
             .ok()
             .and_then(|bytes| serde_json::from_slice(&bytes.ok()?).ok())
             .unwrap_or_default();
-        let grant = serde_json::from_value::<Grant>(about["Grant"].clone()).ok();
+        let about = Me::deserialize(&body).unwrap_or_default();
+        let grant = about.grant.clone();
         let is_own = |grant: &Grant| {
             is_fine
                 && grant.key == self.login.key
                 && grant.name == self.login.name
                 && grant.validate().is_ok()
         };
-        match (grant.filter(is_own), about.text("/message")) {
+        match (
+            grant.filter(is_own),
+            body["message"].as_str().unwrap_or_default(),
+        ) {
             (Some(grant), _) => {
                 // The node may not move the user into another namespace later.
                 self.login.namespace = Some(grant.namespace.clone());
@@ -192,9 +197,7 @@ impl Link {
         );
         format!(
             "Connected to {} as {}, {} of {place}.",
-            self.about.text("/Node"),
-            self.grant.name,
-            self.grant.role
+            self.about.node, self.grant.name, self.grant.role
         )
     }
 

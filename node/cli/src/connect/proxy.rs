@@ -17,7 +17,6 @@ use shoal_api_types::{
     signing,
     signing::{CHANNEL_HEADER, CHANNEL_PATH, SignatureRequest},
 };
-use shoal_client::json_fields::JsonFields;
 use shoal_scheduler::{access::Purpose, registry::Unsigned};
 use tokio::{net::UnixListener, sync::mpsc};
 
@@ -147,7 +146,7 @@ impl Proxy {
     }
 
     async fn sign(&self, wish: SignatureRequest, asked: &Asked) -> Result<String, String> {
-        let (own, cluster) = (&self.link.grant, self.link.about.text("/Cluster"));
+        let (own, cluster) = (&self.link.grant, self.link.about.cluster.as_str());
         let (purpose, message, words) = match wish {
             SignatureRequest::Order(writes, grant) => {
                 let writes = BASE64_STANDARD

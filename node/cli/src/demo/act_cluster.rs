@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::Node;
 
 use super::{
     command, error::DemoError, fleet::Fleet, output::Output, polling::until, snapshot::nodes_of,
@@ -58,9 +57,13 @@ async fn wait_until_founded(fleet: &mut Fleet) -> Result<(), DemoError> {
         if let Err(error) = fleet.check() {
             return Some(Err(error));
         }
-        let nodes: Vec<Value> = client.get("/nodes").await.ok()?;
+        let nodes: Vec<Node> = client.get("/nodes").await.ok()?;
         let is_in = nodes.iter().any(|node| {
-            node.text("/Status/State") == "ready" && !node.text("/ManagerStatus/Addr").is_empty()
+            node.status.state == "ready"
+                && node
+                    .manager_status
+                    .as_ref()
+                    .is_some_and(|status| !status.addr.is_empty())
         });
         is_in.then_some(Ok(()))
     });

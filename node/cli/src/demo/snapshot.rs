@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-use shoal_client::{client::AgentClient, json_fields::JsonFields};
+use shoal_api_types::objects::{Node, Service, Task};
+use shoal_client::client::AgentClient;
+use shoal_scheduler::spec::Protocol;
 
 use super::{STACK, error::DemoError};
 use crate::format::words::harmless;
@@ -20,36 +21,28 @@ pub(super) struct Services {
 impl Services {
     /// Asks an agent for the services.
     pub(super) async fn ask(client: &AgentClient) -> Result<Self, DemoError> {
-        let services: Vec<Value> = client.get("/services").await?;
-        let nodes: Vec<Value> = client.get("/nodes").await?;
+        let services: Vec<Service> = client.get("/services").await?;
+        let nodes: Vec<Node> = client.get("/nodes").await?;
         Ok(Self::of(&services, nodes.len()))
     }
 
-    fn of(services: &[Value], nodes: usize) -> Self {
-        let own_name = |service: &Value| {
-            let name = harmless(service.text("/Spec/Name"));
+    fn of(services: &[Service], nodes: usize) -> Self {
+        let own_name = |service: &Service| {
+            let name = harmless(&service.spec.name);
             let own = name
                 .strip_prefix(STACK)
                 .and_then(|rest| rest.strip_prefix('_'));
             own.unwrap_or(&name).to_owned()
         };
-        let wanted = |service: &Value| {
-            let replicas = "/Spec/Mode/Replicated/Replicas";
-            let has = |mode: &str| service.has(&format!("/Spec/Mode/{mode}"));
-            match () {
-                () if has("ReplicatedJob") || has("GlobalJob") => 0,
-                () if has("Global") => nodes,
-                () if service.has(replicas) => {
-                    usize::try_from(service.number(replicas)).unwrap_or(0)
-                }
-                // Docker's default is one replica.
-                () => 1,
-            }
+        let wanted = |service: &Service| match &service.spec.mode {
+            mode if mode.is_job() => 0,
+            mode if mode.is_global() => nodes,
+            mode => usize::try_from(mode.slots()).unwrap_or(0),
         };
         Self {
             names: services
                 .iter()
-                .map(|service| (service.text("/ID").to_owned(), own_name(service)))
+                .map(|service| (service.id.clone(), own_name(service)))
                 .collect(),
             wanted: services.iter().map(wanted).sum(),
         }
@@ -103,22 +96,17 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Asks an agent for nodes and tasks.
     pub(super) async fn take(client: &AgentClient, services: &Services) -> Result<Self, DemoError> {
-        let nodes: Vec<Value> = client.get("/nodes").await?;
-        let tasks: Vec<Value> = client.get("/tasks").await?;
+        let nodes: Vec<Node> = client.get("/nodes").await?;
+        let tasks: Vec<Task> = client.get("/tasks").await?;
         Ok(Self::of(&nodes, &tasks, services))
     }
 
-    fn of(nodes: &[Value], tasks: &[Value], services: &Services) -> Self {
+    fn of(nodes: &[Node], tasks: &[Task], services: &Services) -> Self {
         let by_id: BTreeMap<&str, String> = nodes
             .iter()
-            .map(|node| {
-                (
-                    node.text("/ID"),
-                    harmless(node.text("/Description/Hostname")),
-                )
-            })
+            .map(|node| (node.id.as_str(), harmless(&node.description.hostname)))
             .collect();
-        let lasting = tasks.iter().filter(|task| !task.has("/JobIteration"));
+        let lasting = tasks.iter().filter(|task| task.job_iteration.is_none());
         let mut snapshot = Self {
             nodes: nodes_of(nodes),
             tasks: lasting
@@ -184,38 +172,42 @@ impl Snapshot {
 }
 
 /// The nodes in an answer of the API, in natural order: n2 before n10.
-pub(super) fn nodes_of(nodes: &[Value]) -> Vec<NodeShown> {
+pub(super) fn nodes_of(nodes: &[Node]) -> Vec<NodeShown> {
     let mut nodes: Vec<NodeShown> = nodes
         .iter()
         .map(|node| NodeShown {
-            name: harmless(node.text("/Description/Hostname")),
-            state: harmless(node.text("/Status/State")),
+            name: harmless(&node.description.hostname),
+            state: harmless(&node.status.state),
         })
         .collect();
     nodes.sort_by(|a, b| order(&a.name).cmp(&order(&b.name)));
     nodes
 }
 
-fn task_of(task: &Value, nodes: &BTreeMap<&str, String>, services: &Services) -> TaskShown {
-    let node = nodes.get(task.text("/NodeID")).cloned().unwrap_or_default();
-    let service = services.names.get(task.text("/ServiceID"));
+fn task_of(task: &Task, nodes: &BTreeMap<&str, String>, services: &Services) -> TaskShown {
+    let node = nodes
+        .get(task.node_id.as_str())
+        .cloned()
+        .unwrap_or_default();
+    let service = services.names.get(&task.service_id);
     let service = service.map_or("?", String::as_str);
-    let slot = match task.number("/Slot") {
+    let slot = match task.slot.unwrap_or(0) {
         0 => format!("{service}.{node}"),
         number => format!("{service}.{number}"),
     };
-    let ports = task.list("/Status/PortStatus/Ports").iter();
+    let ports = task.status.port_status.ports.iter();
     let port = ports
-        .filter(|port| port.text("/Protocol") == "tcp")
-        .find_map(|port| u16::try_from(port.number("/PublishedPort")).ok())
+        .filter(|port| port.protocol == Protocol::Tcp)
+        .map(|port| port.published_port)
+        .next()
         .filter(|port| *port != 0);
     TaskShown {
-        id: task.text("/ID").to_owned(),
+        id: task.id.clone(),
         slot,
         node,
-        state: harmless(task.text("/Status/State")),
-        reason: harmless(task.text("/Status/Err")),
-        is_wanted: task.text("/DesiredState") == "running",
+        state: harmless(&task.status.state),
+        reason: harmless(&task.status.err),
+        is_wanted: task.desired_state == "running",
         port,
     }
 }
@@ -230,11 +222,13 @@ pub(super) fn order(name: &str) -> (&str, u64) {
 pub(super) mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
 
     /// Five nodes, of which n4 is down. The running tasks are on n1 and n2.
     pub(in crate::demo) fn cluster() -> Snapshot {
-        let nodes: Vec<Value> = [1, 2, 3, 10, 4]
+        let nodes: Vec<_> = [1, 2, 3, 10, 4]
             .map(|number| {
                 let state = if number == 4 { "down" } else { "ready" };
                 json!({"ID": format!("id{number}"), "Status": {"State": state},
@@ -256,7 +250,7 @@ pub(super) mod tests {
             json!({"ID": "e", "ServiceID": "j", "NodeID": "id1", "JobIteration": {"Index": 0},
                    "DesiredState": "complete", "Status": {"State": "complete"}}),
         ];
-        Snapshot::of(&nodes, &tasks, &services())
+        Snapshot::of(&typed::<Vec<_>>(nodes), &tasks.map(typed), &services())
     }
 
     fn services() -> Services {
@@ -265,7 +259,7 @@ pub(super) mod tests {
         let global = json!({"ID": "g", "Spec": {"Name": "demo_log", "Mode": {"Global": {}}}});
         let single = json!({"ID": "o", "Spec": {"Name": "demo_one"}});
         let job = json!({"ID": "j", "Spec": {"Name": "demo_job", "Mode": {"ReplicatedJob": {}}}});
-        Services::of(&[service, global, single, job], 5)
+        Services::of(&[service, global, single, job].map(typed), 5)
     }
 
     #[test]
@@ -288,7 +282,7 @@ pub(super) mod tests {
         let is_of_job = |task: &TaskShown| task.slot.starts_with("job");
         assert!(!cluster().tasks.iter().any(is_of_job));
         let job = json!({"ID": "j", "Spec": {"Name": "demo_job", "Mode": {"ReplicatedJob": {}}}});
-        assert_eq!(Services::of(&[job], 5).wanted, 0);
+        assert_eq!(Services::of(&[job].map(typed), 5).wanted, 0);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Converts fields of Docker's API to keys of Compose that refer to nothing else in the file.
 
 use serde_json::{Map, Value, json};
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::{Labels, spec};
+use shoal_scheduler::spec::UpdateConfig;
 use shoal_scheduler::spec::quantity::duration_text;
 
 use crate::stack::VERSION_LABEL;
@@ -51,10 +52,12 @@ pub(super) fn with<const N: usize>(mut map: Map<String, Value>, more: [(&str, Va
 
 /// Labels without those that a deployment adds.
 pub(super) fn labels(of: &Value) -> Value {
-    let own = of.pairs("/Labels").into_iter().filter(|(key, _)| {
-        !key.starts_with("com.docker.stack.")
-            && !["shoal.x-shoal", "importing-from-swarm", VERSION_LABEL].contains(key)
-    });
+    let own = spec::read::<Labels>(&of["Labels"])
+        .into_iter()
+        .filter(|(key, _)| {
+            !key.starts_with("com.docker.stack.")
+                && !["shoal.x-shoal", "importing-from-swarm", VERSION_LABEL].contains(&key.as_str())
+        });
     own.collect()
 }
 
@@ -66,7 +69,7 @@ pub(super) fn deploy(spec: &Value) -> Value {
             .as_f64()
             .filter(|cpus| *cpus > 0.0)
             .map(|cpus| (cpus / 1e9).to_string());
-        let generic = of.list("/GenericResources").iter().map(|one| json!({"discrete_resource_spec": take(&one["DiscreteResourceSpec"], "kind=Kind value=Value")}));
+        let generic = items(&of["GenericResources"]).map(|one| json!({"discrete_resource_spec": take(&one["DiscreteResourceSpec"], "kind=Kind value=Value")}));
         let memory = of["MemoryBytes"]
             .as_u64()
             .filter(|bytes| *bytes > 0)
@@ -89,15 +92,15 @@ pub(super) fn deploy(spec: &Value) -> Value {
             of,
             "delay=~Delay failure_action=FailureAction monitor=~Monitor max_failure_ratio=MaxFailureRatio order=Order",
         );
-        keys.extend(
-            of.is_object()
-                .then(|| ("parallelism".to_owned(), of.number("/Parallelism").into())),
-        );
+        keys.extend(of.is_object().then(|| {
+            (
+                "parallelism".to_owned(),
+                spec::read::<UpdateConfig>(of).parallelism.into(),
+            )
+        }));
         Value::from(keys)
     };
-    let spread = task
-        .list("/Placement/Preferences")
-        .iter()
+    let spread = items(&task["Placement"]["Preferences"])
         .map(|one| take(one, "spread=Spread/SpreadDescriptor"));
     let kinds = [
         ("Global", "global"),
@@ -137,7 +140,9 @@ pub(super) fn deploy(spec: &Value) -> Value {
         ("rollback_config", rollout(&spec["RollbackConfig"])),
         (
             "endpoint_mode",
-            Some(spec.text("/EndpointSpec/Mode"))
+            spec::of_service(spec)
+                .endpoint_spec
+                .map(|endpoint| endpoint.mode)
                 .filter(|mode| *mode != "vip")
                 .into(),
         ),
@@ -152,4 +157,8 @@ pub(super) fn deploy(spec: &Value) -> Value {
             .map(|number| ("replicas".to_owned(), number.clone())),
     );
     with(keys, more)
+}
+
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }

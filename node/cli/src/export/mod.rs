@@ -17,6 +17,7 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use clap::Args;
 use serde_json::Value;
+use shoal_api_types::objects;
 use shoal_client::error::CliError;
 
 use self::service::StackFile;
@@ -40,7 +41,7 @@ pub(crate) struct ExportArgs {
 pub(super) async fn run(session: &mut Session, args: ExportArgs) -> Result<(), CliError> {
     let services: Vec<Value> = session.client.get("/services?as-written=true").await?;
     let networks: Vec<Value> = session.client.get("/networks").await?;
-    let configs: Vec<Value> = session.client.get("/configs").await?;
+    let configs: Vec<objects::File> = session.client.get("/configs").await?;
     let mut stacks: BTreeMap<&str, StackFile> = BTreeMap::new();
     for spec in services.iter().map(|service| &service["Spec"]) {
         let stack = spec["Labels"][STACK_LABEL].as_str().unwrap_or(NO_STACK);

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::{File, spec};
+use shoal_scheduler::spec::{Mount, TaskSpec};
 
+use super::keys::items;
 use super::keys::{deploy, is_empty, labels, take, with};
 use crate::stack::{STACK_LABEL, VERSION_LABEL};
 
@@ -12,7 +14,7 @@ use crate::stack::{STACK_LABEL, VERSION_LABEL};
 pub(super) struct StackFile<'a> {
     stack: &'a str,
     networks: &'a [Value],
-    all_configs: &'a [Value],
+    all_configs: &'a [File],
     pub(super) top: Value,
     /// The name that each key of each section stands for.
     declared: BTreeMap<(String, String), String>,
@@ -23,7 +25,7 @@ pub(super) struct StackFile<'a> {
 }
 
 impl<'a> StackFile<'a> {
-    pub(super) fn new(stack: &'a str, networks: &'a [Value], all_configs: &'a [Value]) -> Self {
+    pub(super) fn new(stack: &'a str, networks: &'a [Value], all_configs: &'a [File]) -> Self {
         Self {
             stack,
             networks,
@@ -64,8 +66,8 @@ impl<'a> StackFile<'a> {
     }
 
     pub(super) fn add(&mut self, spec: &Value) {
-        let (task, name) = (&spec["TaskTemplate"], self.short(spec.text("/Name")));
-        let container = &task["ContainerSpec"];
+        let (task, name) = (&spec["TaskTemplate"], self.short(spec::name(spec)));
+        let (container, typed) = (&task["ContainerSpec"], spec::of_service(spec));
         let plain = take(
             container,
             "entrypoint=Command command=Args hostname=Hostname environment=Env working_dir=Dir user=User group_add=Groups tty=TTY \
@@ -73,19 +75,19 @@ impl<'a> StackFile<'a> {
              sysctls=Sysctls cap_add=CapabilityAdd cap_drop=CapabilityDrop dns=DNSConfig/Nameservers dns_search=DNSConfig/Search \
              dns_opt=DNSConfig/Options",
         );
-        let hosts = container.texts("/Hosts").into_iter().flat_map(|line| {
+        let hosts = typed.container().hosts.iter().flat_map(|line| {
             let (address, names) = line.split_once(' ').unwrap_or_default();
             names
                 .split_whitespace()
                 .map(move |name| format!("{name}:{address}"))
         });
-        let limits = container.list("/Ulimits").iter().map(|one| {
+        let limits = typed.container().ulimits.iter().map(|one| {
             (
-                one.text("/Name"),
-                json!({"soft": one["Soft"], "hard": one["Hard"]}),
+                one.name.as_str(),
+                json!({"soft": one.soft, "hard": one.hard}),
             )
         });
-        let ports = spec.list("/EndpointSpec/Ports").iter().map(|port| {
+        let ports = items(&spec["EndpointSpec"]["Ports"]).map(|port| {
             take(
                 port,
                 "target=TargetPort published=PublishedPort protocol=Protocol mode=PublishMode",
@@ -93,16 +95,19 @@ impl<'a> StackFile<'a> {
         });
         // A digest that the user has not written may be the id of an image that only this cluster has.
         let (image, written) = (
-            container.text("/Image"),
-            spec.text("/Labels/com.docker.stack.image"),
+            typed.container().image.as_str(),
+            typed
+                .labels
+                .get("com.docker.stack.image")
+                .map_or("", String::as_str),
         );
         if written.is_empty() && image.contains('@') {
             self.left_out.push(format!(
                 "the digest of service {name}'s image was not exported"
             ));
         }
-        let job = &spec["Mode"]["ReplicatedJob"];
-        if (1..job.number("/TotalCompletions")).contains(&job.number("/MaxConcurrent")) {
+        let job = typed.mode.replicated_job.unwrap_or_default();
+        if (1..job.total_completions.unwrap_or(0)).contains(&job.max_concurrent.unwrap_or(0)) {
             self.left_out.push(format!(
                 "the --max-concurrent of job {name} was not exported"
             ));
@@ -131,28 +136,22 @@ impl<'a> StackFile<'a> {
                 take(&task["LogDriver"], "driver=Name options=Options").into(),
             ),
             ("deploy", deploy(spec)),
-            ("networks", self.attachments(name, task)),
+            ("networks", self.attachments(name, &typed.task_template)),
             (
                 "volumes",
-                container
-                    .list("/Mounts")
-                    .iter()
+                items(&container["Mounts"])
                     .map(|mount| self.mount(mount))
                     .collect(),
             ),
             (
                 "secrets",
-                container
-                    .list("/Secrets")
-                    .iter()
+                items(&container["Secrets"])
                     .map(|one| self.file("secrets", one))
                     .collect(),
             ),
             (
                 "configs",
-                container
-                    .list("/Configs")
-                    .iter()
+                items(&container["Configs"])
                     .map(|one| self.file("configs", one))
                     .collect(),
             ),
@@ -161,17 +160,17 @@ impl<'a> StackFile<'a> {
         let mut privileges = container["Privileges"].as_object().into_iter().flatten();
         let has_options =
             privileges.any(|(_, value)| !is_empty(value) && *value != json!({"Mode": "default"}));
-        if has_options || container.number("/OomScoreAdj") > 0 {
+        if has_options || typed.container().oom_score_adj > 0 {
             self.left_out.push(format!(
                 "the security options or the OOM score of service {name} were not exported"
             ));
         }
     }
 
-    fn attachments(&mut self, service: &str, task: &Value) -> Value {
+    fn attachments(&mut self, service: &str, task: &TaskSpec) -> Value {
         let mut attachments = Map::new();
-        for attachment in task.list("/Networks") {
-            let target = attachment.text("/Target");
+        for attachment in &task.networks {
+            let target = attachment.target.as_str();
             let network = self
                 .networks
                 .iter()
@@ -185,8 +184,9 @@ impl<'a> StackFile<'a> {
             });
             let key = self.declare("networks", network["Name"].as_str().unwrap_or(target), own);
             let aliases = attachment
-                .texts("/Aliases")
-                .into_iter()
+                .aliases
+                .iter()
+                .map(String::as_str)
                 .filter(|alias| *alias != service);
             attachments.insert(key, with(Map::new(), [("aliases", aliases.collect())]));
         }
@@ -194,7 +194,7 @@ impl<'a> StackFile<'a> {
     }
 
     fn mount(&mut self, mount: &Value) -> Value {
-        let (options, mut source) = (&mount["VolumeOptions"], mount.text("/Source").to_owned());
+        let (options, mut source) = (&mount["VolumeOptions"], spec::read::<Mount>(mount).source);
         if mount["Type"] == "volume" && !source.is_empty() {
             let is_external = options.is_object()
                 && options["Labels"][STACK_LABEL] != self.stack
@@ -208,7 +208,7 @@ impl<'a> StackFile<'a> {
             );
             source = self.declare("volumes", &source, (!is_external).then_some(own));
         }
-        if options.has("/Subpath") {
+        if options["Subpath"].is_string() {
             self.left_out.push(format!(
                 "the subpath of the mount of {source} was not exported"
             ));
@@ -239,26 +239,28 @@ impl<'a> StackFile<'a> {
         let config = self
             .all_configs
             .iter()
-            .find(|one| one["ID"] == reference["ConfigID"])
-            .map(|one| &one["Spec"]);
+            .find(|one| one.id == reference["ConfigID"])
+            .map(|one| &one.spec);
         let key = match config {
             Some(config) => {
-                let name = config["Labels"][VERSION_LABEL]
-                    .as_str()
-                    .unwrap_or(config.text("/Name"));
+                let name = config.labels.get(VERSION_LABEL).unwrap_or(&config.name);
                 let path = format!("{}.configs/{name}", self.stack);
                 let own = with(
-                    take(config, "template_driver=Templating/Name"),
-                    [("file", path.as_str().into()), ("labels", labels(config))],
+                    take(config.json(), "template_driver=Templating/Name"),
+                    [
+                        ("file", path.as_str().into()),
+                        ("labels", labels(config.json())),
+                    ],
                 );
-                self.configs.insert(path, config.text("/Data"));
+                self.configs.insert(path, &config.data);
                 self.declare(section, name, Some(own))
             }
             None => self.declare(
                 section,
                 reference["SecretName"]
                     .as_str()
-                    .unwrap_or(reference.text("/ConfigName")),
+                    .or(reference["ConfigName"].as_str())
+                    .unwrap_or_default(),
                 None,
             ),
         };

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use shoal_api_types::objects::{Container, Containers, Node, Service, Task, spec};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::WriteArgs;
@@ -104,8 +104,8 @@ async fn start_on_shoal(
 }
 
 /// A spec whose tasks can start only on these machines, if that matters.
-fn in_place(spec: &Value, step: &Step, places: &Places, nodes: &[Value]) -> Value {
-    let names = nodes.iter().map(|node| node.text("/Description/Hostname"));
+fn in_place(spec: &Value, step: &Step, places: &Places, nodes: &[Node]) -> Value {
+    let names = nodes.iter().map(|node| node.description.hostname.as_str());
     let others = names.filter(|name| {
         step.stays_in_place() && !places.is_empty() && !places.values().any(|place| place == name)
     });
@@ -116,14 +116,12 @@ fn in_place(spec: &Value, step: &Step, places: &Places, nodes: &[Value]) -> Valu
 async fn put(session: &Session, spec: &Value) -> Result<String, CliError> {
     let mut attempts = 0;
     loop {
-        let Some(known) = find(session, spec.text("/Name")).await? else {
-            return Ok(session
+        let Some(known) = find(session, spec::name(spec)).await? else {
+            return session
                 .client
                 .post("/services/create", Some(spec))
                 .await?
-                .body
-                .text("/ID")
-                .to_owned());
+                .id();
         };
         match session
             .client
@@ -136,17 +134,17 @@ async fn put(session: &Session, spec: &Value) -> Result<String, CliError> {
             Err(error) if attempts < 5 && error.to_string().contains("out of sequence") => {
                 attempts += 1
             }
-            other => return other.map(|_| known.text("/ID").to_owned()),
+            other => return other.map(|_| known.id.clone()),
         }
     }
 }
 
-async fn find(session: &Session, name: &str) -> Result<Option<Value>, CliError> {
-    let found: Option<Value> = session
+async fn find(session: &Session, name: &str) -> Result<Option<Service>, CliError> {
+    let found: Option<Service> = session
         .client
         .find(Target::new("/services").segment(name))
         .await?;
-    Ok(found.filter(|found| found["Spec"]["Name"] == name))
+    Ok(found.filter(|found| found.spec.name == name))
 }
 
 async fn stop_on_swarm(swarm: &Swarm, step: &Step) -> Result<(), CliError> {
@@ -154,13 +152,13 @@ async fn stop_on_swarm(swarm: &Swarm, step: &Step) -> Result<(), CliError> {
         .update(&step.id, &park(&step.original, &step.places))
         .await?;
     // The Swarm never hears that the tasks of a dead machine have ended. The plan has checked that no such machine has data.
-    let is_up = |task: &Value| {
+    let is_up = |task: &Task| {
         swarm
             .nodes
             .iter()
-            .any(|node| node["ID"] == task["NodeID"] && node["Status"]["State"] == "ready")
+            .any(|node| node.id == task.node_id && node.status.state == "ready")
     };
-    let have_stopped = |tasks: &[Value]| !tasks.iter().any(|task| may_run(task) && is_up(task));
+    let have_stopped = |tasks: &[Task]| !tasks.iter().any(|task| may_run(task) && is_up(task));
     swarm
         .wait(
             &step.id,
@@ -181,11 +179,14 @@ pub(super) async fn give_back(
     session
         .out
         .note(&format!("Giving service {name} back to the Swarm"))?;
-    let now = &swarm.get(format!("/services/{}", step.id)).await?["Spec"];
+    let now = swarm
+        .get::<Service>(format!("/services/{}", step.id))
+        .await?
+        .spec;
     // Tasks that an interrupted command has started stay. The Swarm would start new ones before they have stopped.
-    if step.stops_first() && !is_returning(now) {
+    if step.stops_first() && !is_returning(now.json()) {
         // The places are noted before Shoal forgets them.
-        if unpark(now).is_some() {
+        if unpark(now.json()).is_some() {
             swarm
                 .update(&step.id, &park(&step.original, &step.places))
                 .await?;
@@ -195,7 +196,7 @@ pub(super) async fn give_back(
     // The Swarm can't be told a machine for each slot. So slots with volumes start one by one, each with one more machine.
     let slots = step.spec.mode.slots();
     let first = if step.has_homes() && step.stops_first() {
-        now.number("/Mode/Replicated/Replicas").max(1).min(slots)
+        now.mode.slots().max(1).min(slots)
     } else {
         slots
     };
@@ -236,7 +237,7 @@ async fn start_on_swarm(swarm: &Swarm, step: &Step, count: u64) -> Result<(), Cl
         true,
     );
     swarm.update(&step.id, &spec).await?;
-    let all_run = |tasks: &[Value]| {
+    let all_run = |tasks: &[Task]| {
         tasks.iter().filter(|task| runs(task)).count() as u64 >= wanted
             && tasks.iter().all(|task| runs(task) || !may_run(task))
     };
@@ -256,7 +257,7 @@ async fn stop_on_shoal(session: &Session, step: &Step) -> Result<(), CliError> {
     if let Some(service) = find(session, name).await? {
         session
             .client
-            .delete(format!("/services/{}", service.text("/ID")))
+            .delete(format!("/services/{}", service.id))
             .await?;
     }
     // The tasks of a removed service are no longer listed. An interrupted command may have removed it.
@@ -265,18 +266,19 @@ async fn stop_on_shoal(session: &Session, step: &Step) -> Result<(), CliError> {
         Target::new("/shoal/v1/containers").filtered(&filters),
         Instant::now() + WAIT_MAX,
     );
-    let is_of_swarm =
-        |container: &Value| container["Labels"]["com.docker.swarm.service.id"] == step.id;
-    let is_about_a_place = |warning: &&str| {
+    let is_of_swarm = |container: &Container| {
+        container.labels.get("com.docker.swarm.service.id") == Some(&step.id)
+    };
+    let is_about_a_place = |warning: &String| {
         step.stops_first()
             && warning
                 .split(' ')
                 .any(|word| step.places.values().any(|place| place == word))
     };
     while Instant::now() < end {
-        let listed: Value = session.client.get(&target).await?;
-        if listed.list("/Containers").iter().all(is_of_swarm)
-            && !listed.texts("/Warnings").iter().any(is_about_a_place)
+        let listed: Containers = session.client.get(&target).await?;
+        if listed.containers.iter().all(is_of_swarm)
+            && !listed.warnings.iter().any(is_about_a_place)
         {
             return Ok(());
         }

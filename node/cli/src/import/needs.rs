@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use shoal_api_types::error_code::ErrorCode;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{File, Network, Node, spec};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use super::{
@@ -25,22 +26,20 @@ pub(super) async fn copy_node_labels(
         let same = swarm
             .nodes
             .iter()
-            .filter(|node| node["Description"]["Hostname"] == own["Description"]["Hostname"]);
-        let labels: BTreeMap<&str, &str> = same
-            .flat_map(|node| node.pairs("/Spec/Labels"))
-            .chain(own.pairs("/Spec/Labels"))
+            .filter(|node| node.description.hostname == own.description.hostname);
+        let labels: BTreeMap<_, _> = same
+            .flat_map(|node| &node.spec.labels)
+            .chain(&own.spec.labels)
             .collect();
-        if labels.len() > own.pairs("/Spec/Labels").len() {
-            let mut node: Value = session
-                .client
-                .get(format!("/nodes/{}", own.text("/ID")))
-                .await?;
-            node["Spec"]["Labels"] = json!(labels);
+        if labels.len() > own.spec.labels.len() {
+            let node: Node = session.client.get(format!("/nodes/{}", own.id)).await?;
+            let mut spec = node.spec.json().clone();
+            spec["Labels"] = json!(labels);
             session
                 .client
                 .post(
                     Target::update("/nodes", &node, WriteArgs::default()),
-                    node.get("Spec"),
+                    Some(&spec),
                 )
                 .await?;
         }
@@ -55,15 +54,15 @@ pub(super) async fn create(
     steps: &[&Step],
 ) -> Result<(), CliError> {
     let [networks, secrets, configs] = needed(steps);
-    let own: Vec<Value> = session.client.get("/networks").await?;
+    let own: Vec<Network> = session.client.get("/networks").await?;
     for name in networks {
-        let network = swarm.get(format!("/networks/{name}?scope=swarm")).await?;
+        let network: Network = swarm.get(format!("/networks/{name}?scope=swarm")).await?;
         if !own
             .iter()
-            .any(|one| one["Name"] == name && one["Scope"] == "swarm" && one["Id"] != network["Id"])
+            .any(|one| one.name == name && one.scope == "swarm" && one.id != network.id)
         {
             session.out.line(&format!("Creating network {name}"))?;
-            let spec = json!({"Name": name, "Driver": "overlay", "Attachable": network["Attachable"], "Internal": network["Internal"], "Labels": network["Labels"]});
+            let spec = json!({"Name": name, "Driver": "overlay", "Attachable": network.attachable, "Internal": network.internal, "Labels": network.labels});
             session.client.post("/networks/create", Some(&spec)).await?;
         }
     }
@@ -71,7 +70,11 @@ pub(super) async fn create(
         copy_file(
             session,
             Kind::Config,
-            &swarm.get(format!("/configs/{name}")).await?["Spec"],
+            swarm
+                .get::<File>(format!("/configs/{name}"))
+                .await?
+                .spec
+                .json(),
         )
         .await?;
     }
@@ -81,16 +84,16 @@ pub(super) async fn create(
     Ok(())
 }
 
-async fn find_file(session: &Session, kind: Kind, name: &str) -> Result<Option<Value>, CliError> {
-    let found: Option<Value> = session
+async fn find_file(session: &Session, kind: Kind, name: &str) -> Result<Option<File>, CliError> {
+    let found: Option<File> = session
         .client
         .find(Target::new(kind.path()).segment(name))
         .await?;
-    Ok(found.filter(|found| found["Spec"]["Name"] == name))
+    Ok(found.filter(|found| found.spec.name == name))
 }
 
 async fn copy_file(session: &mut Session, kind: Kind, spec: &Value) -> Result<(), CliError> {
-    let (word, name) = (kind.word(), spec.text("/Name"));
+    let (word, name) = (kind.word(), spec::name(spec));
     let Some(known) = find_file(session, kind, name).await? else {
         session.out.line(&format!("Creating {word} {name}"))?;
         return session
@@ -117,8 +120,13 @@ pub(super) async fn set_file_ids(session: &Session, spec: &mut Value) -> Result<
             .pointer_mut(&format!("/TaskTemplate/ContainerSpec/{}", kind.field()))
             .and_then(Value::as_array_mut);
         for reference in references.into_iter().flatten() {
-            let found = find_file(session, kind, reference[kind.name_field()].text("")).await?;
-            reference[kind.id_field()] = found.unwrap_or_default()["ID"].clone();
+            let found = find_file(
+                session,
+                kind,
+                reference[kind.name_field()].as_str().unwrap_or_default(),
+            )
+            .await?;
+            reference[kind.id_field()] = found.map(|file| file.id).into();
         }
     }
     Ok(())

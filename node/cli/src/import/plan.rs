@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Node, Service, Task, spec};
+use shoal_client::error::CliError;
+use shoal_scheduler::spec::Availability;
 use shoal_scheduler::spec::{FileReference, PREDEFINED_NETWORKS, ServiceSpec};
 
 use super::{
@@ -13,7 +14,7 @@ use super::{
     translating::translate,
     used_data,
 };
-use crate::{format::words::harmless, session::Session, stack::STACK_LABEL};
+use crate::{format::words::harmless, session::Session};
 
 /// The label of a service of Shoal that is being taken over. Its value is the id of the Swarm's service.
 pub(super) const UNFINISHED: &str = "importing-from-swarm";
@@ -21,7 +22,7 @@ pub(super) const UNFINISHED: &str = "importing-from-swarm";
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// The nodes of Shoal.
-    pub(super) nodes: Vec<Value>,
+    pub(super) nodes: Vec<Node>,
     is_back: bool,
 }
 
@@ -33,15 +34,15 @@ impl Plan {
         names: &[String],
         is_back: bool,
     ) -> Result<Self, CliError> {
-        let nodes: Vec<Value> = session.client.get("/nodes").await?;
-        let own: Vec<Value> = session.client.get("/services").await?;
-        let all = swarm.get("/services").await?;
-        let is_named = |service: &Value, name: &String| {
-            service["Spec"]["Name"] == *name || service["Spec"]["Labels"][STACK_LABEL] == *name
+        let nodes: Vec<Node> = session.client.get("/nodes").await?;
+        let own: Vec<Service> = session.client.get("/services").await?;
+        let all: Vec<Service> = swarm.get("/services").await?;
+        let is_named = |service: &Service, name: &String| {
+            service.spec.name == *name || service.spec.stack() == Some(name)
         };
         if let Some(name) = names
             .iter()
-            .find(|name| !all.list("").iter().any(|service| is_named(service, name)))
+            .find(|name| !all.iter().any(|service| is_named(service, name)))
         {
             return Err(CliError::failed(format!(
                 "the Swarm has no service or stack {name}"
@@ -53,23 +54,17 @@ impl Plan {
             is_back,
         };
         for service in all
-            .list("")
             .iter()
-            .filter(|service| service["Spec"]["Name"] != secrets::READER)
+            .filter(|service| service.spec.name != secrets::READER)
         {
             if names.is_empty() || names.iter().any(|name| is_named(service, name)) {
-                let in_shoal = own
-                    .iter()
-                    .find(|one| one["Spec"]["Name"] == service["Spec"]["Name"]);
+                let in_shoal = own.iter().find(|one| one.spec.name == service.spec.name);
                 let mut step = plan
                     .step(session, swarm, service, in_shoal.cloned())
                     .await?;
                 if is_back && step.will_move() {
-                    let of_swarm: Vec<&str> = all
-                        .list("")
-                        .iter()
-                        .map(|one| one.text("/Spec/Name"))
-                        .collect();
+                    let of_swarm: Vec<&str> =
+                        all.iter().map(|one| one.spec.name.as_str()).collect();
                     step.obstacle =
                         used_data::obstacle(session, &step.spec, &step.places, &of_swarm).await?;
                 }
@@ -91,27 +86,24 @@ impl Plan {
         &self,
         session: &Session,
         swarm: &Swarm,
-        service: &Value,
-        in_shoal: Option<Value>,
+        service: &Service,
+        in_shoal: Option<Service>,
     ) -> Result<Step, CliError> {
-        let (id, stopped) = (
-            service.text("/ID").to_owned(),
-            parked::unpark(&service["Spec"]),
-        );
+        let (id, stopped) = (service.id.clone(), parked::unpark(service.spec.json()));
         let (is_parked, tasks) = (stopped.is_some(), swarm.tasks(&id).await?);
         let (mut original, mut places) = match stopped {
             Some(stopped) => stopped,
             None => (
-                parked::unlabelled(&service["Spec"]),
+                parked::unlabelled(service.spec.json()),
                 swarm::places(&tasks, &swarm.nodes),
             ),
         };
         // Ports that the Swarm has chosen stay the same.
-        if !is_parked && !service.list("/Endpoint/Ports").is_empty() {
-            original["EndpointSpec"]["Ports"] = service["Endpoint"]["Ports"].clone();
+        if !is_parked && !service.endpoint.ports.is_empty() {
+            original["EndpointSpec"]["Ports"] = serde_json::json!(service.endpoint.ports);
         }
         if let Some(own) = in_shoal.as_ref().filter(|_| self.is_back && is_parked) {
-            let tasks: Vec<Value> = session.client.get(swarm::tasks_of(own.text("/ID"))).await?;
+            let tasks: Vec<Task> = session.client.get(swarm::tasks_of(&own.id)).await?;
             places.extend(swarm::places(&tasks, &self.nodes));
         }
         let (for_shoal, unfit) = translate(swarm, &original).await?;
@@ -123,7 +115,7 @@ impl Plan {
             ),
             Err(error) => (
                 ServiceSpec {
-                    name: original.text("/Name").to_owned(),
+                    name: spec::name(&original).to_owned(),
                     ..Default::default()
                 },
                 Some(error.to_string()),
@@ -136,9 +128,9 @@ impl Plan {
         });
         let is_unfinished = in_shoal
             .as_ref()
-            .is_some_and(|own| own["Spec"]["Labels"][UNFINISHED] == id);
+            .is_some_and(|own| own.spec.labels.get(UNFINISHED) == Some(&id));
         let remark = match (self.is_back, is_parked, &in_shoal) {
-            (false, ..) if parked::is_returning(&service["Spec"]) => {
+            (false, ..) if parked::is_returning(service.spec.json()) => {
                 Some("is on its way back to the Swarm: finish that with --back")
             }
             _ if is_unfinished => None,
@@ -153,9 +145,7 @@ impl Plan {
             (false, false, None)
                 if spec.mode.slots() > 0
                     && !tasks.is_empty()
-                    && !tasks
-                        .iter()
-                        .any(|task| task["Status"]["State"] == "running") =>
+                    && !tasks.iter().any(|task| task.status.state == "running") =>
             {
                 Some(
                     "has no running task on the Swarm: try again when one runs, or create it on Shoal",
@@ -193,9 +183,9 @@ impl Plan {
         let has_lost = |name: &&String| {
             let mut named = old_nodes
                 .iter()
-                .filter(|node| node["Description"]["Hostname"] == **name)
+                .filter(|node| node.description.hostname == **name)
                 .peekable();
-            named.peek().is_some() && named.all(|node| node["Status"]["State"] != "ready")
+            named.peek().is_some() && named.all(|node| node.status.state != "ready")
         };
         // The old task may still write there.
         if let Some(name) = step
@@ -211,9 +201,9 @@ impl Plan {
         let is_there = |name: &String| {
             let mut named = nodes
                 .iter()
-                .filter(|node| node["Description"]["Hostname"] == *name);
+                .filter(|node| node.description.hostname == *name);
             named.any(|node| {
-                node["Status"]["State"] == "ready" && node["Spec"]["Availability"] == "active"
+                node.status.state == "ready" && node.spec.availability == Availability::Active
             })
         };
         if let Some(name) = step

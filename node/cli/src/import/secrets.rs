@@ -15,7 +15,8 @@ use bollard::{
 };
 use futures_util::TryStreamExt;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{File, Task};
+use shoal_client::error::CliError;
 
 use super::swarm::{Swarm, runs};
 
@@ -36,8 +37,8 @@ pub(super) async fn read(swarm: &Swarm, names: BTreeSet<&str>) -> Result<Vec<Val
     swarm.remove(READER).await?;
     let mut secrets = Vec::new();
     for name in names {
-        let secret = swarm.get(format!("/secrets/{name}")).await?;
-        if secret.has("/Spec/Templating") {
+        let secret: File = swarm.get(format!("/secrets/{name}")).await?;
+        if secret.spec.templating.is_some() {
             return Err(failure(format!(
                 "secret {name} is a template, and tasks get only what it expands to"
             )));
@@ -45,7 +46,7 @@ pub(super) async fn read(swarm: &Swarm, names: BTreeSet<&str>) -> Result<Vec<Val
         secrets.push(secret);
     }
     if secrets.is_empty() {
-        return Ok(secrets);
+        return Ok(Vec::new());
     }
     let docker = Docker::connect_with_unix(
         &swarm.address.path().to_string_lossy(),
@@ -84,7 +85,7 @@ pub(super) async fn read(swarm: &Swarm, names: BTreeSet<&str>) -> Result<Vec<Val
 async fn through_task(
     swarm: &Swarm,
     docker: &Docker,
-    secrets: Vec<Value>,
+    secrets: Vec<File>,
 ) -> Result<Vec<Value>, CliError> {
     let folders = ["/bin", "/lib", "/lib64", "/usr"]
         .into_iter()
@@ -92,7 +93,7 @@ async fn through_task(
     let mounts = folders.map(
         |folder| json!({"Type": "bind", "Source": folder, "Target": folder, "ReadOnly": true}),
     );
-    let files = secrets.iter().map(|one| json!({"SecretID": one["ID"], "SecretName": one["Spec"]["Name"], "File": {"Name": one["ID"], "UID": "0", "GID": "0", "Mode": 0o400}}));
+    let files = secrets.iter().map(|one| json!({"SecretID": one.id, "SecretName": one.spec.name, "File": {"Name": one.id, "UID": "0", "GID": "0", "Mode": 0o400}}));
     // The Swarm would try to pull a name.
     let image = docker.inspect_image(READER).await.map_err(failure)?.id;
     let container = json!({"Image": image, "Command": ["/bin/sleep", LIFE], "StopGracePeriod": 1, "Mounts": Value::from_iter(mounts), "Secrets": Value::from_iter(files)});
@@ -103,14 +104,14 @@ async fn through_task(
             &json!({"Name": READER, "TaskTemplate": task}),
         )
         .await?;
-    let is_decided = |tasks: &[Value]| {
+    let is_decided = |tasks: &[Task]| {
         tasks
             .iter()
-            .any(|task| runs(task) || !task.text("/Status/Err").is_empty())
+            .any(|task| runs(task) || !task.status.err.is_empty())
     };
     let tasks = swarm
         .wait(
-            created.text("/ID"),
+            &created.id()?,
             "started the task that reads its secrets",
             is_decided,
         )
@@ -118,24 +119,18 @@ async fn through_task(
     let task = tasks
         .iter()
         .find(|task| runs(task))
-        .ok_or_else(|| failure(tasks[0].text("/Status/Err")))?;
+        .ok_or_else(|| failure(&tasks[0].status.err))?;
     let mut specs = Vec::new();
-    for mut secret in secrets {
-        let value = cat(
-            docker,
-            task.text("/Status/ContainerStatus/ContainerID"),
-            secret.text("/ID"),
-        )
-        .await;
+    for secret in secrets {
+        let value = cat(docker, task.container_id(), &secret.id).await;
         let value = value
             .map_err(failure)?
             .ok_or_else(|| failure("/bin/cat has failed in the task"))?;
-        secret["Spec"]["Data"] = BASE64.encode(value).into();
+        let mut spec = secret.spec.json().clone();
+        spec["Data"] = BASE64.encode(value).into();
         // Shoal gets the value itself.
-        secret["Spec"]
-            .as_object_mut()
-            .map(|spec| spec.remove("Driver"));
-        specs.push(secret["Spec"].take());
+        spec.as_object_mut().map(|spec| spec.remove("Driver"));
+        specs.push(spec);
     }
     Ok(specs)
 }

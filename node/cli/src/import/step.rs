@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_scheduler::{
     spec::{Mount, MountType, PublishMode, ServiceSpec},
     volume,
@@ -23,7 +24,7 @@ pub(super) struct Step {
     /// Where its tasks and their data are.
     pub(super) places: Places,
     /// The service of this name in Shoal.
-    pub(super) in_shoal: Option<Value>,
+    pub(super) in_shoal: Option<Service>,
     /// Why it stays where it is, although that is no error.
     pub(super) remark: Option<&'static str>,
     /// Why it can't move.

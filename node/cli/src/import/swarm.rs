@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use shoal_api_types::objects::{Info, Node, Service, Task};
+use shoal_client::client::Written;
 use shoal_client::{
     client::AgentClient,
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::socket_address::SocketAddress;
@@ -24,7 +26,7 @@ pub(super) struct Swarm {
     client: AgentClient,
     /// The Swarm's id of this machine.
     pub(super) this_node: String,
-    pub(super) nodes: Vec<Value>,
+    pub(super) nodes: Vec<Node>,
 }
 
 /// An engine speaks the same API as an agent, but the errors must name it.
@@ -40,10 +42,10 @@ fn of_engine(error: CliError) -> CliError {
 impl Swarm {
     pub(super) async fn connect(address: SocketAddress) -> Result<Self, CliError> {
         let client = AgentClient::new(address.clone());
-        let info: Value = client.get("/info").await.map_err(|_| {
+        let info: Info = client.get("/info").await.map_err(|_| {
             CliError::failed(format!("the container engine at {address} does not answer: run this command as root, on a manager of the Swarm"))
         })?;
-        if info["Swarm"]["ControlAvailable"] != true {
+        if !info.swarm.control_available {
             return Err(CliError::failed(format!(
                 "the container engine at {address} is not a Swarm manager: run this command on a manager"
             )));
@@ -52,12 +54,15 @@ impl Swarm {
         Ok(Self {
             address,
             client,
-            this_node: info.text("/Swarm/NodeID").to_owned(),
+            this_node: info.swarm.node_id.clone(),
             nodes,
         })
     }
 
-    pub(super) async fn get(&self, path: impl AsRef<str>) -> Result<Value, CliError> {
+    pub(super) async fn get<T: DeserializeOwned>(
+        &self,
+        path: impl AsRef<str>,
+    ) -> Result<T, CliError> {
         self.client.get(path).await.map_err(of_engine)
     }
 
@@ -65,13 +70,8 @@ impl Swarm {
         &self,
         path: impl AsRef<str>,
         body: &Value,
-    ) -> Result<Value, CliError> {
-        Ok(self
-            .client
-            .post(path, Some(body))
-            .await
-            .map_err(of_engine)?
-            .body)
+    ) -> Result<Written, CliError> {
+        self.client.post(path, Some(body)).await.map_err(of_engine)
     }
 
     /// Removes a service, if it exists.
@@ -88,9 +88,10 @@ impl Swarm {
         let mut attempts = 0;
         loop {
             let version = self
-                .get(format!("/services/{id}"))
+                .get::<Service>(format!("/services/{id}"))
                 .await?
-                .number("/Version/Index");
+                .version
+                .index;
             match self
                 .post(format!("/services/{id}/update?version={version}"), spec)
                 .await
@@ -103,7 +104,7 @@ impl Swarm {
         }
     }
 
-    pub(super) async fn tasks(&self, service: &str) -> Result<Vec<Value>, CliError> {
+    pub(super) async fn tasks(&self, service: &str) -> Result<Vec<Task>, CliError> {
         self.client.get(tasks_of(service)).await.map_err(of_engine)
     }
 
@@ -112,8 +113,8 @@ impl Swarm {
         &self,
         service: &str,
         what: &str,
-        is_done: impl Fn(&[Value]) -> bool,
-    ) -> Result<Vec<Value>, CliError> {
+        is_done: impl Fn(&[Task]) -> bool,
+    ) -> Result<Vec<Task>, CliError> {
         let end = Instant::now() + WAIT_MAX;
         loop {
             let tasks = self.tasks(service).await?;
@@ -122,7 +123,7 @@ impl Swarm {
             }
             let mut errors = tasks
                 .iter()
-                .map(|task| task.text("/Status/Err"))
+                .map(|task| task.status.err.as_str())
                 .filter(|error| !error.is_empty());
             if Instant::now() > end {
                 return Err(CliError::failed(format!(
@@ -139,42 +140,37 @@ pub(super) fn tasks_of(service: &str) -> Target {
     Target::new("/tasks").filtered(&Filters::default().and("service", service))
 }
 
-pub(super) fn runs(task: &Value) -> bool {
-    task["Status"]["State"] == "running" && task["DesiredState"] == "running"
+pub(super) fn runs(task: &Task) -> bool {
+    task.status.state == "running" && task.desired_state == "running"
 }
 
 /// Whether a task may still use its volumes and ports.
-pub(super) fn may_run(task: &Value) -> bool {
+pub(super) fn may_run(task: &Task) -> bool {
     matches!(
-        task.text("/Status/State"),
+        task.status.state.as_str(),
         "assigned" | "accepted" | "preparing" | "ready" | "starting" | "running"
     )
 }
 
 /// The host name of a node.
-pub(super) fn hostname<'a>(nodes: &'a [Value], id: &str) -> &'a str {
+pub(super) fn hostname<'a>(nodes: &'a [Node], id: &str) -> &'a str {
     nodes
         .iter()
-        .find(|node| node["ID"] == id)
-        .map_or("", |node| node.text("/Description/Hostname"))
+        .find(|node| node.id == id)
+        .map_or("", |node| node.description.hostname.as_str())
 }
 
 /// Where the slots of a service run, or have last had a container.
-pub(super) fn places(tasks: &[Value], nodes: &[Value]) -> Places {
-    let mut tasks: Vec<&Value> = tasks
+pub(super) fn places(tasks: &[Task], nodes: &[Node]) -> Places {
+    let mut tasks: Vec<&Task> = tasks
         .iter()
-        .filter(|task| !task.text("/Status/ContainerStatus/ContainerID").is_empty())
+        .filter(|task| !task.container_id().is_empty())
         .collect();
-    tasks.sort_by_key(|task| {
-        (
-            runs(task),
-            task.text("/CreatedAt").parse::<jiff::Timestamp>().ok(),
-        )
-    });
+    tasks.sort_by_key(|task| (runs(task), task.created_at.parse::<jiff::Timestamp>().ok()));
     let places = tasks.iter().map(|task| {
         match (
-            task.number("/Slot"),
-            hostname(nodes, task.text("/NodeID")).to_owned(),
+            task.slot.unwrap_or(0),
+            hostname(nodes, &task.node_id).to_owned(),
         ) {
             (0, node) => (node.clone(), node),
             (slot, node) => (slot.to_string(), node),

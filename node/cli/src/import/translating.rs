@@ -1,7 +1,9 @@
 //! Turns the spec of a service in the Swarm into one for Shoal.
 
 use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Network, spec};
+use shoal_client::error::CliError;
+use shoal_scheduler::spec::NetworkAttachment;
 use shoal_scheduler::spec::{Constraint, PREDEFINED_NETWORKS};
 
 use super::swarm::{Swarm, hostname};
@@ -21,10 +23,13 @@ pub(super) async fn translate(
         .or(older)
         .unwrap_or_default();
     for attachment in attachments.as_array_mut().into_iter().flatten() {
-        let network = swarm
-            .get(format!("/networks/{}", attachment.text("/Target")))
+        let network: Network = swarm
+            .get(format!(
+                "/networks/{}",
+                spec::read::<NetworkAttachment>(attachment).target
+            ))
             .await?;
-        let (name, driver) = (network.text("/Name"), network.text("/Driver"));
+        let (name, driver) = (network.name.as_str(), network.driver.as_str());
         if driver != "overlay" && !PREDEFINED_NETWORKS.contains(&name) {
             unfit = Some(format!(
                 "its network {name} has the driver {driver}, and Shoal has only overlay networks"
@@ -37,7 +42,7 @@ pub(super) async fn translate(
         .pointer_mut("/TaskTemplate/Placement/Constraints")
         .and_then(Value::as_array_mut);
     for constraint in constraints.into_iter().flatten() {
-        let text = constraint.text("").replace(' ', "");
+        let text = constraint.as_str().unwrap_or_default().replace(' ', "");
         let by_id = Constraint::parse(&text)
             .ok()
             .and(text.strip_prefix("node.id"))

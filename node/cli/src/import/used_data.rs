@@ -1,7 +1,7 @@
 //! Checks that the Swarm can have a service's volumes back: they have the newest data, and no other service writes to them.
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::Volume;
+use shoal_client::error::CliError;
 use shoal_scheduler::{spec::ServiceSpec, volume::name_on_engine};
 
 use super::swarm::Places;
@@ -14,17 +14,17 @@ pub(super) async fn obstacle(
     places: &Places,
     of_swarm: &[&str],
 ) -> Result<Option<String>, CliError> {
-    let known: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
+    let known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     Ok(volumes(spec, places).into_iter().find_map(|(name, node)| {
-        let named = || known.iter().filter(|volume| volume["Name"] == name);
-        let there = named().find(|volume| volume["Node"] == *node)?;
-        let user = there.text("/Service");
-        if there["IsCopy"] == true {
-            let newest = named().find(|volume| volume["IsCopy"] != true).map_or("another machine", |volume| volume.text("/Node"));
+        let named = || known.iter().filter(|volume| volume.name == name);
+        let there = named().find(|volume| volume.node == *node)?;
+        let user = there.service.as_str();
+        if there.is_copy {
+            let newest = named().find(|volume| !volume.is_copy).map_or("another machine", |volume| volume.node.as_str());
             return Some(format!("volume {name} on {node} is outdated, because its data has moved to {newest}. Create the service on the Swarm by hand, with a constraint for that machine"));
         }
         // Services that have shared a volume on the Swarm share it on Shoal, too.
-        let is_other = there["IsLeft"] != true && user != spec.name && !of_swarm.contains(&user);
+        let is_other = !there.is_left && user != spec.name && !of_swarm.contains(&user);
         is_other.then(|| format!("service {user} of Shoal uses its volume {name}: remove that service first"))
     }))
 }
@@ -35,15 +35,15 @@ pub(super) async fn outdated_copies(
     spec: &ServiceSpec,
     places: &Places,
 ) -> Result<Vec<String>, CliError> {
-    let (known, volumes): (Vec<Value>, _) = (
+    let (known, volumes): (Vec<Volume>, _) = (
         session.client.get("/shoal/v1/volumes").await?,
         volumes(spec, places),
     );
-    let copies = known.iter().filter(|one| {
-        one["IsCopy"] == true && volumes.iter().any(|(name, _)| one["Name"] == *name)
-    });
+    let copies = known
+        .iter()
+        .filter(|one| one.is_copy && volumes.iter().any(|(name, _)| one.name == *name));
     let warnings = copies.map(|copy| {
-        let (name, node) = (copy.text("/Name"), copy.text("/Node"));
+        let (name, node) = (copy.name.as_str(), copy.node.as_str());
         format!("Warning: {node} has an outdated copy of volume {name}, and the Swarm's next task may use it. On {node}, type: shoal volume rm {name}")
     });
     Ok(warnings.collect())

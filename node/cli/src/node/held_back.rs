@@ -2,8 +2,8 @@
 //! have no effect until a user accepts them.
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{HeldChange, Settled};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use super::super::{
@@ -49,20 +49,20 @@ pub(crate) struct HeldBackArgs {
 
 /// Runs the command.
 pub(super) async fn run(session: &mut Session, args: HeldBackArgs) -> Result<(), CliError> {
-    let held: Vec<Value> = session.client.get(PATH).await?;
+    let held: Vec<HeldChange> = session.client.get(PATH).await?;
     if !args.accept && !args.drop {
         let now = (session.now)();
         let rows = held.iter().map(|change| {
-            let what = match change.get("Removed") == Some(&Value::Bool(true)) {
+            let what = match change.removed {
                 true => "removal",
                 false => "change",
             };
             row([
-                ("ID", change.text("/ID").to_owned()),
-                ("Kind", change.text("/Kind").to_owned()),
-                ("Name", change.text("/Name").to_owned()),
+                ("ID", change.id.clone()),
+                ("Kind", change.kind.clone()),
+                ("Name", change.name.clone()),
                 ("What", what.to_owned()),
-                ("Written", ago(change.text("/WrittenAt"), now)),
+                ("Written", ago(&change.written_at, now)),
             ])
         });
         return args.list.print(&mut session.out, &LAYOUT, rows.collect());
@@ -73,7 +73,7 @@ pub(super) async fn run(session: &mut Session, args: HeldBackArgs) -> Result<(),
         .maybe("ids", ids)
         .concern(args.write);
     let written = session.client.post(&target, None).await?;
-    let changes = counted(written.body.text("/Settled"), "change");
+    let changes = counted(&written.read::<Settled>()?.settled, "change");
     session.out.line(&format!("{changes} settled"))?;
     session.warn(&written)
 }

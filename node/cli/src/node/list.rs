@@ -1,10 +1,9 @@
 //! `shoal node ls`: lists the nodes.
 
 use clap::Args;
-use serde_json::Value;
+use shoal_api_types::objects::{ClusterSummary, Info, Node, NodeExtras, spec};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -68,18 +67,18 @@ pub(crate) struct LsArgs {
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let target = Target::new("/nodes").filtered(&Filters::parse(&args.filter)?);
-    let mut nodes: Vec<Value> = session.client.get(&target).await?;
-    let info: Value = match args.list.quiet {
-        true => Value::Null,
+    let mut nodes: Vec<Node> = session.client.get(&target).await?;
+    let info: Info = match args.list.quiet {
+        true => Info::default(),
         false => session.client.get("/info").await?,
     };
     nodes.sort_by(|a, b| {
-        let name = |node: &Value| node.text("/Description/Hostname").to_owned();
-        natural::compare(&name(a), &name(b)).then_with(|| a.text("/ID").cmp(b.text("/ID")))
+        let name = |node: &Node| node.description.hostname.clone();
+        natural::compare(&name(a), &name(b)).then_with(|| a.id.cmp(&b.id))
     });
     let rows = nodes.iter().map(|node| row(node, &info)).collect();
-    let is_own = nodes.iter().any(|node| node.has("/Shoal"));
-    let has_workers = nodes.iter().any(|node| !node.has("/ManagerStatus"));
+    let is_own = nodes.iter().any(|node| node.shoal.is_some());
+    let has_workers = nodes.iter().any(|node| node.manager_status.is_none());
     let layout = match (is_own, has_workers) {
         (true, false) => &OWN,
         (true, true) => &OWN_WITH_WORKERS,
@@ -91,38 +90,37 @@ pub(crate) async fn run(session: &mut Session, args: LsArgs) -> Result<(), CliEr
     }
     tell_unreachable(session, &nodes)?;
     // A ready node has a message only if it can't run containers. A node that has left has one, too.
-    for node in nodes.iter().filter(|node| node.has("/Shoal")) {
+    for (node, own) in with_extras(&nodes) {
         let (name, message) = (
-            node.text("/Description/Hostname"),
-            node.text("/Status/Message"),
+            node.description.hostname.as_str(),
+            node.status.message.as_str(),
         );
-        let is_told = node.text("/Status/State") == "ready" || node.has("/Shoal/HasLeft");
+        let is_told = node.status.state == "ready" || own.has_left;
         if is_told && !message.is_empty() {
             session.out.note(&harmless(&format!("{name}: {message}")))?;
         }
-        for trouble in node.texts("/Shoal/NetworkTroubles") {
-            session.out.note(&harmless(&format!("{name}: {trouble}")))?;
-        }
-        let trouble = node.text("/Shoal/DiskTrouble");
-        if !trouble.is_empty() {
+        for trouble in own.network_troubles.iter().chain(&own.disk_trouble) {
             session.out.note(&harmless(&format!("{name}: {trouble}")))?;
         }
     }
     same_names::tell(session, &nodes)?;
-    match nodes.iter().any(|node| node.has("/Shoal/ApartFrom")) {
+    match with_extras(&nodes).any(|(_, own)| !own.apart_from.is_empty()) {
         true => tell_apart(session).await,
         false => Ok(()),
     }
 }
 
 /// Prints the addresses at which this machine tried to reach nodes that don't answer, and what to do.
-fn tell_unreachable(session: &mut Session, nodes: &[Value]) -> Result<(), CliError> {
+fn tell_unreachable(session: &mut Session, nodes: &[Node]) -> Result<(), CliError> {
     let mut advice = "";
-    for node in nodes.iter().filter(|node| node.has("/Shoal/Unreachable")) {
-        advice = node.text("/Shoal/Advice");
-        let name = Some(node.text("/Description/Hostname")).filter(|name| !name.is_empty());
-        let name = harmless(name.unwrap_or(node.text("/ID")));
-        let tried = harmless(node.text("/Shoal/Unreachable"));
+    for (node, own) in with_extras(nodes) {
+        let Some(tried) = &own.unreachable else {
+            continue;
+        };
+        advice = own.advice.as_deref().unwrap_or_default();
+        let name = Some(node.description.hostname.as_str()).filter(|name| !name.is_empty());
+        let name = harmless(name.unwrap_or(&node.id));
+        let tried = harmless(tried);
         session
             .out
             .note(&format!("{name} does not answer this machine: {tried}"))?;
@@ -135,58 +133,64 @@ fn tell_unreachable(session: &mut Session, nodes: &[Value]) -> Result<(), CliErr
 
 /// Prints which nodes can't reach each other.
 async fn tell_apart(session: &mut Session) -> Result<(), CliError> {
-    let cluster: Value = session.client.get("/shoal/v1/cluster").await?;
-    for pair in cluster.list("/Apart") {
-        session.out.note(&harmless(pair.text("/Text")))?;
+    let cluster: ClusterSummary = session.client.get("/shoal/v1/cluster").await?;
+    for pair in &cluster.apart {
+        session.out.note(&harmless(&pair.text))?;
     }
     Ok(())
 }
 
-fn row(node: &Value, info: &Value) -> Row {
-    let own = info.text("/Swarm/NodeID");
-    let text = |pointer: &str| node.text(pointer).to_owned();
+fn row(node: &Node, info: &Info) -> Row {
+    let own = info.swarm.node_id.as_str();
+
     let mut row = rows::row([
-        ("ID", text("/ID")),
-        ("Hostname", text("/Description/Hostname")),
-        ("Status", capital(node.text("/Status/State"))),
-        ("Availability", capital(node.text("/Spec/Availability"))),
+        ("ID", node.id.clone()),
+        ("Hostname", node.description.hostname.clone()),
+        ("Status", capital(&node.status.state)),
+        ("Availability", capital(&spec::word(node.spec.availability))),
         ("ManagerStatus", manager_status(node)),
         ("TLSStatus", tls_status(node, info).to_owned()),
-        ("EngineVersion", text("/Description/Engine/EngineVersion")),
+        (
+            "EngineVersion",
+            node.description.engine.engine_version.clone(),
+        ),
     ]);
-    if node.has("/Shoal") {
-        // The address in use. Agents of earlier versions send only those that the node advertises.
-        let address = match node.text("/Shoal/Address") {
-            "" => node.text("/Shoal/Addresses/0"),
-            in_use => in_use,
-        };
+    if let Some(extras) = &node.shoal {
+        let address = extras
+            .address
+            .as_ref()
+            .or(extras.addresses.first())
+            .map_or("", String::as_str);
         row.insert("Address".into(), harmless(address).into());
-        row.insert(
-            "Version".into(),
-            harmless(node.text("/Shoal/Version")).into(),
-        );
+        row.insert("Version".into(), harmless(&extras.version).into());
     }
-    let is_self = !own.is_empty() && node.text("/ID") == own;
+    let is_self = !own.is_empty() && node.id == own;
     row.insert("Self".into(), is_self.into());
     row
 }
 
 /// Docker's manager status. Shoal has no leader: its agents name one only for programs that look for it.
-fn manager_status(node: &Value) -> String {
-    let leader = node.pointer("/ManagerStatus/Leader");
-    match leader.and_then(Value::as_bool) {
-        Some(true) if !node.has("/Shoal") => "Leader".into(),
-        _ => capital(node.text("/ManagerStatus/Reachability")),
+fn manager_status(node: &Node) -> String {
+    match &node.manager_status {
+        None => String::new(),
+        Some(status) if status.leader && node.shoal.is_none() => "Leader".into(),
+        Some(status) => capital(&status.reachability),
     }
 }
 
 /// Docker's TLS status: whether the node trusts the same root certificate as the cluster.
-fn tls_status(node: &Value, info: &Value) -> &'static str {
-    let of_node = node.text("/Description/TLSInfo/TrustRoot");
-    let of_cluster = info.text("/Swarm/Cluster/TLSInfo/TrustRoot");
+fn tls_status(node: &Node, info: &Info) -> &'static str {
+    let of_node = node.description.tls_info.trust_root.as_str();
+    let of_cluster = info.swarm.cluster.tls_info.trust_root.as_str();
     match (of_node, of_cluster) {
         ("", _) | (_, "") => "Unknown",
         (node, cluster) if node == cluster => "Ready",
         _ => "Needs Rotation",
     }
+}
+
+fn with_extras(nodes: &[Node]) -> impl Iterator<Item = (&Node, &NodeExtras)> {
+    nodes
+        .iter()
+        .filter_map(|node| Some((node, node.shoal.as_ref()?)))
 }

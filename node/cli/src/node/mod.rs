@@ -8,10 +8,9 @@ pub(super) mod same_names;
 mod update;
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use shoal_api_types::objects::Node;
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -96,7 +95,7 @@ async fn inspect_nodes(session: &mut Session, args: NodeInspectArgs) -> Result<(
         return inspect::run(session, &args.inspect, &targets).await;
     }
     each(&targets, async |target: &Target| {
-        let node: Value = session.client.get(&target).await?;
+        let node: Node = session.client.get(&target).await?;
         session.out.line(&pretty::text(&node))
     })
     .await
@@ -106,15 +105,15 @@ async fn ps(session: &mut Session, args: PsArgs) -> Result<(), CliError> {
     let mut found = Vec::new();
     let result = each(&args.nodes, async |name: &String| {
         let target = node_target(session, name).await?;
-        let node: Value = session.client.get(&target).await?;
-        let filters = Filters::parse(&args.tasks.filter)?.and("node", node.text("/ID"));
+        let node: Node = session.client.get(&target).await?;
+        let filters = Filters::parse(&args.tasks.filter)?.and("node", &node.id);
         found.extend(tasks::fetch(session, filters).await?);
         Ok(())
     })
     .await;
     if result.is_ok() || !found.is_empty() {
-        found.sort_by(|a, b| a.text("/ID").cmp(b.text("/ID")));
-        found.dedup_by(|a, b| a.text("/ID") == b.text("/ID"));
+        found.sort_by(|a, b| a.id.cmp(&b.id));
+        found.dedup_by(|a, b| a.id == b.id.as_str());
         tasks::print(session, &args.tasks, found).await?;
     }
     result

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::{Labels, Node, spec};
 use shoal_options::size;
 
 use crate::format::words::{capital, harmless};
 
 /// Formats a node.
-pub(super) fn text(node: &Value) -> String {
-    let mut lines = vec![format!("ID:\t\t\t{}", node.text("/ID"))];
-    labels(&mut lines, "Labels:", &node.pairs("/Spec/Labels"));
+pub(super) fn text(node: &Node) -> String {
+    let mut lines = vec![format!("ID:\t\t\t{}", node.id)];
+    labels(&mut lines, "Labels:", &node.spec.labels);
     lines.extend([
-        format!("Hostname:\t\t{}", node.text("/Description/Hostname")),
-        format!("Joined at:\t\t{}", node.text("/CreatedAt")),
+        format!("Hostname:\t\t{}", node.description.hostname),
+        format!("Joined at:\t\t{}", node.created_at),
     ]);
     status(node, &mut lines);
     machine(node, &mut lines);
@@ -26,55 +25,57 @@ pub(super) fn text(node: &Value) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn labels(lines: &mut Vec<String>, title: &str, labels: &[(&str, &str)]) {
+fn labels(lines: &mut Vec<String>, title: &str, labels: &Labels) {
     if !labels.is_empty() {
         lines.push(title.to_owned());
     }
-    lines.extend(labels.iter().map(|(key, value)| match *value {
+    lines.extend(labels.iter().map(|(key, value)| match value.as_str() {
         "" => format!(" - {key}"),
         value => format!(" - {key}={value}"),
     }));
 }
 
-fn status(node: &Value, lines: &mut Vec<String>) {
+fn status(node: &Node, lines: &mut Vec<String>) {
     lines.push("Status:".to_owned());
-    lines.push(format!(
-        " State:\t\t\t{}",
-        capital(node.text("/Status/State"))
-    ));
-    let message = node.text("/Status/Message");
+    lines.push(format!(" State:\t\t\t{}", capital(&node.status.state)));
+    let message = node.status.message.as_str();
     if !message.is_empty() {
         lines.push(format!(" Message:\t\t{message}"));
     }
-    let availability = capital(node.text("/Spec/Availability"));
+    let availability = capital(&spec::word(node.spec.availability));
     lines.push(format!(" Availability:\t\t{availability}"));
-    lines.push(format!(" Address:\t\t{}", node.text("/Status/Addr")));
+    lines.push(format!(" Address:\t\t{}", node.status.addr));
     // Docker also names the leader and the status of Raft, which Shoal does not have.
-    if node.has("/ManagerStatus") {
-        let reachability = capital(node.text("/ManagerStatus/Reachability"));
+    if let Some(manager) = &node.manager_status {
+        let reachability = capital(&manager.reachability);
         lines.extend([
             "Manager Status:".to_owned(),
-            format!(" Address:\t\t{}", node.text("/ManagerStatus/Addr")),
+            format!(" Address:\t\t{}", manager.addr),
             format!(" Reachability:\t\t{reachability}"),
         ]);
     }
 }
 
-fn machine(node: &Value, lines: &mut Vec<String>) {
-    let text = |field: &str| node.text(&format!("/Description/{field}"));
-    let number = |field: &str| node.number(&format!("/Description/Resources/{field}"));
+fn machine(node: &Node, lines: &mut Vec<String>) {
+    let machine = &node.description;
     lines.extend([
         "Platform:".to_owned(),
-        format!(" Operating System:\t{}", text("Platform/OS")),
-        format!(" Architecture:\t\t{}", text("Platform/Architecture")),
+        format!(" Operating System:\t{}", machine.platform.os),
+        format!(" Architecture:\t\t{}", machine.platform.architecture),
         "Resources:".to_owned(),
-        format!(" CPUs:\t\t\t{}", number("NanoCPUs") / 1_000_000_000),
-        format!(" Memory:\t\t{}", size::show(number("MemoryBytes"))),
+        format!(
+            " CPUs:\t\t\t{}",
+            machine.resources.nano_cpus.unsigned_abs() / 1_000_000_000
+        ),
+        format!(
+            " Memory:\t\t{}",
+            size::show(machine.resources.memory_bytes.unsigned_abs())
+        ),
     ]);
     let mut plugins: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for plugin in node.list("/Description/Engine/Plugins") {
-        let names = plugins.entry(plugin.text("/Type")).or_default();
-        names.push(plugin.text("/Name"));
+    for plugin in &node.description.engine.plugins {
+        let names = plugins.entry(&plugin.kind).or_default();
+        names.push(&plugin.name);
     }
     if !plugins.is_empty() {
         lines.push("Plugins:".to_owned());
@@ -84,8 +85,8 @@ fn machine(node: &Value, lines: &mut Vec<String>) {
     }
     lines.push(format!(
         "Engine Version:\t\t{}",
-        text("Engine/EngineVersion")
+        machine.engine.engine_version
     ));
-    let of_engine = node.pairs("/Description/Engine/Labels");
-    labels(lines, "Engine Labels:", &of_engine);
+    let of_engine = &node.description.engine.labels;
+    labels(lines, "Engine Labels:", of_engine);
 }

@@ -4,12 +4,11 @@
 use std::io::{self, BufRead, IsTerminal};
 
 use clap::Args;
-use serde_json::Value;
 use shoal_api_types::error_code::ErrorCode;
+use shoal_api_types::objects::Node;
 use shoal_client::{
     client::AgentClient,
     error::{CliError, each},
-    json_fields::JsonFields,
     query::Target,
 };
 use shoal_options::values::WriteArgs;
@@ -74,8 +73,8 @@ pub(super) async fn run(session: &mut Session, args: &RmArgs) -> Result<(), CliE
 /// then refuses to remove a node, and says why.
 async fn is_up(client: &AgentClient, name: &str) -> bool {
     let target = Target::new("/nodes").segment(name);
-    let node = client.get::<Value>(&target).await;
-    node.is_ok_and(|node| node.text("/Status/State") == "ready")
+    let node = client.get::<Node>(&target).await;
+    node.is_ok_and(|node| node.status.state == "ready")
 }
 
 /// If the node is up, asks the user at the terminal whether to remove it. Returns true if the user agrees, and fails

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::Node;
+use shoal_client::error::CliError;
 use tokio::time::Instant;
 
 use crate::{format::words::harmless, session::Session};
@@ -20,7 +20,7 @@ pub(crate) async fn look(session: &mut Session) -> Result<(), CliError> {
     session.out.flush()?;
     let started = Instant::now();
     loop {
-        let nodes = session.client.get::<Vec<Value>>("/nodes").await;
+        let nodes = session.client.get::<Vec<Node>>("/nodes").await;
         let nodes = nodes.unwrap_or_default();
         let is_clear = shared(&nodes, &["ready", "unknown"]) == shared(&nodes, &["ready"]);
         if is_clear || started.elapsed() >= NEWS_TIME_MAX {
@@ -31,7 +31,7 @@ pub(crate) async fn look(session: &mut Session) -> Result<(), CliError> {
 }
 
 /// Prints the names that several of these nodes have, and what to do.
-pub(super) fn tell(session: &mut Session, nodes: &[Value]) -> Result<(), CliError> {
+pub(super) fn tell(session: &mut Session, nodes: &[Node]) -> Result<(), CliError> {
     for (name, count) in shared(nodes, &["ready"]) {
         session.out.note(&format!(
             "{count} nodes have the name {}. To rename one, type there: sudo hostnamectl set-hostname NEW-NAME && \
@@ -44,14 +44,12 @@ pub(super) fn tell(session: &mut Session, nodes: &[Value]) -> Result<(), CliErro
 
 /// The names that several nodes have, each with the number of these nodes. Only nodes in these states count. People are
 /// told only about nodes that are up: often a new machine has replaced a dead one under the same name.
-fn shared<'a>(nodes: &'a [Value], states: &[&str]) -> BTreeMap<&'a str, usize> {
+fn shared<'a>(nodes: &'a [Node], states: &[&str]) -> BTreeMap<&'a str, usize> {
     let mut counts = BTreeMap::<&str, usize>::new();
     let is_there =
-        |node: &&Value| node.has("/Shoal") && states.contains(&node.text("/Status/State"));
+        |node: &&Node| node.shoal.is_some() && states.contains(&node.status.state.as_str());
     for node in nodes.iter().filter(is_there) {
-        *counts
-            .entry(node.text("/Description/Hostname"))
-            .or_default() += 1;
+        *counts.entry(&node.description.hostname).or_default() += 1;
     }
     counts.retain(|name, count| *count > 1 && !name.is_empty());
     counts
@@ -59,7 +57,9 @@ fn shared<'a>(nodes: &'a [Value], states: &[&str]) -> BTreeMap<&'a str, usize> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
+
+    use shoal_samples::typed;
 
     use super::*;
 
@@ -76,6 +76,7 @@ mod tests {
             // A dead machine, right after this agent has started.
             node("pi-3", "unknown"),
         ];
+        let nodes = nodes.map(typed);
         let up = shared(&nodes, &["ready"]);
         assert_eq!(up, BTreeMap::from([("raspberrypi", 2)]));
     }

@@ -2,9 +2,9 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
+use shoal_api_types::objects::Node;
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::Target,
 };
 use shoal_options::values::{WriteArgs, key_value};
@@ -70,8 +70,8 @@ pub(crate) struct RoleArgs {
 /// Runs `node update`.
 pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), CliError> {
     let target = node_target(session, &args.node).await?;
-    let node: Value = session.client.get(&target).await?;
-    let spec = changed(node.get("Spec").cloned().unwrap_or_default(), &args)?;
+    let node: Node = session.client.get(&target).await?;
+    let spec = changed(node.spec.json().clone(), &args)?;
     if args.plan {
         return plan::show_node(session, &node, &spec).await;
     }
@@ -90,17 +90,18 @@ pub(super) async fn set_role(
     };
     each(&args.nodes, async |name: &String| {
         let target = node_target(session, name).await?;
-        let mut node: Value = session.client.get(&target).await?;
-        if node.text("/Spec/Role") == word {
+        let node: Node = session.client.get(&target).await?;
+        if node.spec.role == word {
             let line = format!("Node {name} is already a {word}.");
             return session.out.line(&line);
         }
-        node["Spec"]["Role"] = word.into();
+        let mut spec = node.spec.json().clone();
+        spec["Role"] = word.into();
         let line = match role {
             Role::Manager => format!("Node {name} promoted to a manager in the swarm."),
             Role::Worker => format!("Manager {name} demoted in the swarm."),
         };
-        write(session, &node, &node["Spec"], args.write, &line).await
+        write(session, &node, &spec, args.write, &line).await
     })
     .await
 }
@@ -108,7 +109,7 @@ pub(super) async fn set_role(
 /// Writes the spec of a node, and prints `line`.
 async fn write(
     session: &mut Session,
-    node: &Value,
+    node: &Node,
     spec: &Value,
     write: WriteArgs,
     line: &str,

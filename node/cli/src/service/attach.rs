@@ -1,11 +1,12 @@
 //! Looks up the networks, secrets and configs that options name, because the spec of a service needs their ids.
 
 use serde_json::{Value, json};
+use shoal_api_types::objects::{File, Network, Service, spec};
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
+use shoal_scheduler::spec::NetworkAttachment;
 
 use crate::{file, file::Kind, session::Session};
 
@@ -29,8 +30,8 @@ pub(super) async fn networks(session: &Session, texts: &[String]) -> Result<Vec<
         let target = Target::new("/networks")
             .segment(name)
             .with("scope", "swarm");
-        let network: Value = session.client.get(&target).await?;
-        let mut attachment = json!({"Target": network.text("/Id")});
+        let network: Network = session.client.get(&target).await?;
+        let mut attachment = json!({"Target": network.id.as_str()});
         if !aliases.is_empty() {
             attachment["Aliases"] = aliases.into();
         }
@@ -40,18 +41,23 @@ pub(super) async fn networks(session: &Session, texts: &[String]) -> Result<Vec<
 }
 
 /// Replaces the ids of networks in the spec of a service by their names. Ids of removed networks stay.
-pub(super) async fn name_networks(session: &Session, service: &mut Value) -> Result<(), CliError> {
-    let networks = service.pointer_mut("/Spec/TaskTemplate/Networks");
+pub(super) async fn name_networks(
+    session: &Session,
+    service: &mut Service,
+) -> Result<(), CliError> {
+    let mut spec = service.spec.json().clone();
+    let networks = spec.pointer_mut("/TaskTemplate/Networks");
     let networks = networks.and_then(Value::as_array_mut);
     for network in networks.into_iter().flatten() {
         let target = Target::new("/networks")
-            .segment(network.text("/Target"))
+            .segment(&spec::read::<NetworkAttachment>(network).target)
             .with("scope", "swarm");
-        let found: Option<Value> = session.client.find(&target).await?;
+        let found: Option<Network> = session.client.find(&target).await?;
         if let Some(found) = found {
-            network["Target"] = found["Name"].clone();
+            network["Target"] = found.name.into();
         }
     }
+    service.spec = spec.into();
     Ok(())
 }
 
@@ -67,17 +73,17 @@ pub(super) async fn files(
         let (name, target_file) = parse_reference(kind, text).map_err(CliError::Usage)?;
         let filters = Filters::default().and("name", &name);
         let target = Target::new(kind.path()).filtered(&filters);
-        let found: Vec<Value> = session.client.get(&target).await?;
+        let found: Vec<File> = session.client.get(&target).await?;
         let Some(object) = file::only_one(kind, &name, found)? else {
             let word = kind.word();
             return Err(CliError::failed(format!("{word} not found: {name}")));
         };
         references.push(match kind {
             Kind::Secret => {
-                json!({"File": target_file, "SecretID": object.text("/ID"), "SecretName": name})
+                json!({"File": target_file, "SecretID": object.id.as_str(), "SecretName": name})
             }
             Kind::Config => {
-                json!({"File": target_file, "ConfigID": object.text("/ID"), "ConfigName": name})
+                json!({"File": target_file, "ConfigID": object.id.as_str(), "ConfigName": name})
             }
         });
     }
@@ -105,7 +111,7 @@ fn parse_reference(kind: Kind, text: &str) -> Result<(String, Value), String> {
     let name = name
         .filter(|name| !name.is_empty())
         .ok_or_else(|| format!("{text:?} has no source=NAME"))?;
-    if file.text("/Name").is_empty() {
+    if file["Name"] == "" {
         file["Name"] = match kind {
             Kind::Secret => name.clone().into(),
             Kind::Config => format!("/{name}").into(),
@@ -121,7 +127,10 @@ mod tests {
     #[test]
     fn references_can_be_short_or_long() {
         let (name, file) = parse_reference(Kind::Config, "conf").unwrap();
-        assert_eq!((name.as_str(), file.text("/Name")), ("conf", "/conf"));
+        assert_eq!(
+            (name.as_str(), file["Name"].as_str().unwrap()),
+            ("conf", "/conf")
+        );
         let (name, file) = parse_reference(Kind::Secret, "source=s,target=t,mode=0400").unwrap();
         assert_eq!(name, "s");
         assert_eq!(

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{
     socket_address::HOSTS_ARGUMENT,
     values::{WriteArgs, key_value},
@@ -141,8 +141,8 @@ pub(super) async fn run(session: &mut Session, args: CreateArgs) -> Result<(), C
         .post_with(&target, &spec, credentials)
         .await?;
     session.warn(&answer)?;
-    session.out.line(answer.body.text("/ID"))?;
-    follow::run(session, &args.follow, &[answer.body], false).await
+    session.out.line(&answer.id()?)?;
+    follow::run(session, &args.follow, &[answer.read()?], false).await
 }
 
 fn spec(args: &CreateArgs) -> Result<Value, CliError> {

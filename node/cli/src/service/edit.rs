@@ -2,7 +2,6 @@
 //! them.
 
 use serde_json::{Map, Value};
-use shoal_client::json_fields::JsonFields;
 
 /// Sets a field. Creates missing objects on the path, and replaces values on the path that are no objects.
 pub(super) fn set(value: &mut Value, path: &[&str], new: Value) {
@@ -37,10 +36,14 @@ pub(super) fn change_list(
     alike: impl Fn(&Value, &Value) -> bool,
 ) {
     let pointer = format!("/{}", path.join("/"));
-    if add.is_empty() && spec.list(&pointer).is_empty() {
+    let mut list = spec
+        .pointer(&pointer)
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    if add.is_empty() && list.is_empty() {
         return;
     }
-    let mut list: Vec<Value> = spec.list(&pointer).to_vec();
     list.retain(|element| !remove(element));
     for new in add {
         match list.iter_mut().find(|old| alike(old, &new)) {
@@ -102,7 +105,7 @@ pub(super) fn merge(spec: &mut Value, path: &str, given: &Value, defaults: &Valu
         return;
     }
     let keys: Vec<&str> = path.split('/').collect();
-    if !spec.has(&format!("/{path}")) {
+    if spec.pointer(&format!("/{path}")).is_none_or(Value::is_null) {
         set(spec, &keys, defaults.clone());
     }
     for (key, value) in given {

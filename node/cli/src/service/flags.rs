@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::spec;
+use shoal_client::error::CliError;
 use shoal_options::{
     size,
     values::{nanoseconds, span},
 };
+use shoal_scheduler::spec::Mode;
 
 use super::{
     container_flags::ContainerFlags,
@@ -102,7 +104,8 @@ impl SpecFlags {
     }
 
     fn apply_mode(&self, spec: &mut Value) -> Result<(), CliError> {
-        if spec.has("/Mode/ReplicatedJob") {
+        let mode: Mode = spec::read(&spec["Mode"]);
+        if mode.replicated_job.is_some() {
             let path = |field| ["Mode", "ReplicatedJob", field];
             let concurrent = self.max_concurrent.or(self.replicas);
             set_some(spec, &path("TotalCompletions"), self.replicas);
@@ -114,7 +117,7 @@ impl SpecFlags {
                 "--max-concurrent is only for services with --mode replicated-job",
             ));
         }
-        let is_global = spec.has("/Mode/Global") || spec.has("/Mode/GlobalJob");
+        let is_global = mode.global.is_some() || mode.global_job.is_some();
         if is_global && self.replicas.is_some() {
             return Err(CliError::usage(
                 "replicas can only be used with replicated or replicated-job mode",

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::Service;
+use shoal_client::error::CliError;
 use shoal_options::values::span;
 
 use crate::{
@@ -36,15 +36,13 @@ pub(super) struct FollowArgs {
 pub(super) async fn run(
     session: &mut Session,
     args: &FollowArgs,
-    services: &[Value],
+    services: &[Service],
     rollback_ordered: bool,
 ) -> Result<(), CliError> {
     if args.detach {
         return Ok(());
     }
-    let ids = services
-        .iter()
-        .map(|service| service.text("/ID").to_owned());
+    let ids = services.iter().map(|service| service.id.clone());
     let ids: Vec<String> = ids.collect();
     let on_interrupt = format!(
         "Operation continuing in background.\nUse `shoal service ps {}` to check progress.",

@@ -1,13 +1,11 @@
 //! `shoal service ls` and `shoal stack services`, which print the same list.
 
 use clap::Args;
-use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
-use shoal_scheduler::spec::ServiceSpec;
 
 use super::ports::ingress_ports;
 use crate::{
@@ -59,8 +57,8 @@ pub(crate) async fn print(
     let target = Target::new("/services")
         .maybe("status", (!args.list.quiet).then_some(true))
         .filtered(filters);
-    let mut services: Vec<Value> = session.client.get(&target).await?;
-    services.sort_by(|a, b| natural::compare(a.text("/Spec/Name"), b.text("/Spec/Name")));
+    let mut services: Vec<Service> = session.client.get(&target).await?;
+    services.sort_by(|a, b| natural::compare(&a.spec.name, &b.spec.name));
     let rows = services
         .iter()
         .map(|service| service_row(service, (session.now)()))
@@ -72,42 +70,39 @@ pub(crate) async fn print(
     Ok(services.len())
 }
 
-fn service_row(service: &Value, now: jiff::Timestamp) -> Row {
+fn service_row(service: &Service, now: jiff::Timestamp) -> Row {
     row([
-        ("ID", short_id(service.text("/ID"), false)),
-        ("Name", service.text("/Spec/Name").to_owned()),
+        ("ID", short_id(&service.id, false)),
+        ("Name", service.spec.name.clone()),
         ("Mode", mode(service).to_owned()),
         ("Replicas", replicas(service, now)),
         (
             "Image",
-            image(service.text("/Spec/TaskTemplate/ContainerSpec/Image")),
+            image(&service.spec.task_template.container_spec.image),
         ),
         ("Ports", ingress_ports(service)),
     ])
 }
 
 /// The service's mode, as Docker names it.
-pub(super) fn mode(service: &Value) -> &'static str {
-    let has = |kind: &str| service.has(&format!("/Spec/Mode/{kind}"));
+pub(super) fn mode(service: &Service) -> &'static str {
+    let mode = &service.spec.mode;
     match () {
-        () if has("Global") => "global",
-        () if has("ReplicatedJob") => "replicated job",
-        () if has("GlobalJob") => "global job",
+        () if mode.global.is_some() => "global",
+        () if mode.replicated_job.is_some() => "replicated job",
+        () if mode.global_job.is_some() => "global job",
         () => "replicated",
     }
 }
 
-fn replicas(service: &Value, now: jiff::Timestamp) -> String {
-    let status = |field: &str| service.number(&format!("/ServiceStatus/{field}"));
-    let (running, desired) = (status("RunningTasks"), status("DesiredTasks"));
+fn replicas(service: &Service, now: jiff::Timestamp) -> String {
+    let status = service.service_status.clone().unwrap_or_default();
+    let (running, desired) = (status.running_tasks, status.desired_tasks);
     let count = format!("{running}/{desired}");
-    let spec = service
-        .has("/Spec/Labels/shoal.schedule")
-        .then(|| serde_json::from_value::<ServiceSpec>(service["Spec"].clone()).ok());
-    if let Some(schedule) = spec.flatten().and_then(|spec| spec.schedule())
+    if let Some(schedule) = service.spec.schedule()
         && let Some(next) = schedule.next_after(now.as_second().unsigned_abs())
     {
-        let last = if status("CompletedTasks") > 0 {
+        let last = if status.completed_tasks > 0 {
             "last run succeeded, "
         } else {
             ""
@@ -115,16 +110,21 @@ fn replicas(service: &Value, now: jiff::Timestamp) -> String {
         return format!("{count} ({last}next run {})", schedule.show(next));
     }
     match mode(service) {
-        "replicated" => match service.number("/Spec/TaskTemplate/Placement/MaxReplicas") {
+        "replicated" => match service.spec.task_template.placement.max_replicas {
             0 => count,
             max => format!("{count} (max {max} per node)"),
         },
         "replicated job" => {
-            let total = service.number("/Spec/Mode/ReplicatedJob/TotalCompletions");
-            format!("{count} ({}/{total} completed)", status("CompletedTasks"))
+            let total = service
+                .spec
+                .mode
+                .replicated_job
+                .and_then(|job| job.total_completions)
+                .unwrap_or(0);
+            format!("{count} ({}/{total} completed)", status.completed_tasks)
         }
         "global job" => {
-            let completed = status("CompletedTasks");
+            let completed = status.completed_tasks;
             format!("{count} ({completed}/{} completed)", desired + completed)
         }
         _ => count,

@@ -2,8 +2,10 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::spec;
+use shoal_client::error::CliError;
 use shoal_options::values::key_value;
+use shoal_scheduler::spec::{GenericResource, PortConfig};
 
 use super::{
     attach,
@@ -172,16 +174,22 @@ impl ListFlags {
 
         let flat = |lists: &[PortList]| lists.iter().flat_map(|list| list.0.clone()).collect();
         let (add, rm): (Vec<Value>, Vec<Value>) = (flat(&self.publish_add), flat(&self.publish_rm));
-        let all = spec.list("/EndpointSpec/Ports").to_vec();
-        let is_removed = |old: &Value| rm.iter().any(|one| ports::is_removed(old, one, &all));
+        let (all, port) = (
+            spec::of_service(spec).ports().to_vec(),
+            spec::read::<PortConfig>,
+        );
+        let is_removed = |old: &Value| {
+            rm.iter()
+                .any(|one| ports::is_removed(&port(old), &port(one), &all))
+        };
         let same = |old: &Value, new: &Value| {
-            ports::same_target(old, new)
-                && old.number("/PublishedPort") == new.number("/PublishedPort")
+            ports::same_target(&port(old), &port(new))
+                && port(old).published_port == port(new).published_port
         };
         change_list(spec, &["EndpointSpec", "Ports"], is_removed, add, same);
 
-        let same = |old: &Value, new: &Value| old.text("/Target") == new.text("/Target");
-        let is_removed = |old: &Value| self.mount_rm.iter().any(|gone| gone == old.text("/Target"));
+        let same = |old: &Value, new: &Value| old["Target"] == new["Target"];
+        let is_removed = |old: &Value| self.mount_rm.iter().any(|gone| old["Target"] == *gone);
         let add = self.mount_add.clone();
         change_list(spec, &container("Mounts"), is_removed, add, same);
 
@@ -199,7 +207,12 @@ impl ListFlags {
             "Reservations",
             "GenericResources",
         ];
-        let kind = |one: &Value| one.text("/DiscreteResourceSpec/Kind").to_owned();
+        let kind = |one: &Value| {
+            spec::read::<GenericResource>(one)
+                .discrete
+                .unwrap_or_default()
+                .kind
+        };
         let is_removed = |old: &Value| self.generic_resource_rm.contains(&kind(old));
         let add = self.generic_resource_add.clone();
         change_list(spec, &path, is_removed, add, |old, new| {

@@ -3,8 +3,8 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Service, Task};
+use shoal_client::{error::CliError, query::Target};
 
 use super::service_target;
 use crate::{
@@ -63,10 +63,8 @@ pub(super) async fn run(session: &mut Session, args: LogsArgs) -> Result<(), Cli
             "--tail {tail}: must be a number or 'all'"
         )));
     }
-    let (target, object) = subject(session, &args.subject).await?;
-    let has_terminal = ["/Spec/TaskTemplate", "/Spec"]
-        .iter()
-        .any(|spec| object.pointer(&format!("{spec}/ContainerSpec/TTY")) == Some(&true.into()));
+    let (target, has_terminal, replicas) = subject(session, &args.subject).await?;
+
     let since = match &args.since {
         Some(text) => Some(moment::since_1970(text, (session.now)()).map_err(CliError::Usage)?),
         None => None,
@@ -80,11 +78,7 @@ pub(super) async fn run(session: &mut Session, args: LogsArgs) -> Result<(), Cli
         .maybe("timestamps", args.timestamps.then_some(1))
         .maybe("since", since)
         .with("tail", &args.tail);
-    let width = object
-        .number("/Spec/Mode/Replicated/Replicas")
-        .max(1)
-        .ilog10() as usize
-        + 1;
+    let width = replicas.max(1).ilog10() as usize + 1;
     let mut writer = Writer {
         width,
         names: Names::default(),
@@ -110,15 +104,16 @@ pub(super) async fn run(session: &mut Session, args: LogsArgs) -> Result<(), Cli
     }
 }
 
-/// Finds the service or task with this name or id. Returns its path and the object.
-async fn subject(session: &Session, name: &str) -> Result<(Target, Value), CliError> {
+/// The path of a service or a task, whether it has a terminal, and its number of replicas.
+async fn subject(session: &Session, name: &str) -> Result<(Target, bool, u64), CliError> {
     let target = service_target(name);
-    if let Some(service) = session.client.find(&target).await? {
-        return Ok((target, service));
+    if let Some(Service { spec, .. }) = session.client.find::<Service>(&target).await? {
+        let replicas = spec.mode.replicated.and_then(|mode| mode.replicas);
+        return Ok((target, spec.container().tty, replicas.unwrap_or(1)));
     }
     let target = Target::new("/tasks").segment(name);
-    match session.client.find(&target).await? {
-        Some(task) => Ok((target, task)),
+    match session.client.find::<Task>(&target).await? {
+        Some(task) => Ok((target, task.spec.container_spec.tty, 1)),
         None => Err(CliError::failed(format!("no such task or service: {name}"))),
     }
 }
@@ -209,8 +204,8 @@ impl Writer {
             self.names = Names::fetch(session).await?;
         }
         let path = Target::new("/tasks").segment(&task);
-        let object: Option<Value> = session.client.find(&path).await?;
-        let slot = object.map_or(0, |object| object.number("/Slot"));
+        let object: Option<Task> = session.client.find(&path).await?;
+        let slot = object.map_or(0, |object| object.slot.unwrap_or(0));
         let (service, node) = (
             field("com.docker.swarm.service.id"),
             field("com.docker.swarm.node.id"),

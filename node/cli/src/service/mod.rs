@@ -22,10 +22,9 @@ mod update;
 use clap::{Args, Subcommand};
 pub(super) use list::{LsArgs, print as print_services};
 pub(super) use logs::{detail, next_frame};
-use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::WriteArgs;
@@ -128,7 +127,7 @@ async fn inspect_services(session: &mut Session, args: ServiceInspectArgs) -> Re
         return inspect::run(session, &args.inspect, &targets).await;
     }
     each(&targets, async |target: &Target| {
-        let mut service: Value = session.client.get(&target).await?;
+        let mut service: Service = session.client.get(&target).await?;
         attach::name_networks(session, &mut service).await?;
         session.out.line(&pretty::text(&service))
     })
@@ -139,11 +138,11 @@ async fn ps(session: &mut Session, args: PsArgs) -> Result<(), CliError> {
     let mut filters = Filters::parse(&args.tasks.filter)?;
     let mut found = Vec::new();
     let result = each(&args.services, async |name: &String| {
-        let service: Option<Value> = session.client.find(service_target(name)).await?;
+        let service: Option<Service> = session.client.find(service_target(name)).await?;
         let Some(service) = service else {
             return Err(CliError::failed(format!("no such service: {name}")));
         };
-        filters.add("service", service.text("/ID"));
+        filters.add("service", &service.id);
         found.push(service);
         Ok(())
     })

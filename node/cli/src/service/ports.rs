@@ -1,8 +1,9 @@
 //! Published ports: parses `-p 8080:80/udp` and `-p mode=host,target=80`, and formats the ports for lists.
 
 use serde_json::{Value, json};
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::Service;
 use shoal_compose::port_mapping;
+use shoal_scheduler::spec::{PortConfig, PublishMode};
 
 /// The ports that one option publishes.
 #[derive(Clone, Debug)]
@@ -24,30 +25,16 @@ pub(super) fn parse(text: &str) -> Result<PortList, String> {
 }
 
 /// Whether two entries are for the same port of the container.
-pub(super) fn same_target(left: &Value, right: &Value) -> bool {
-    left.number("/TargetPort") == right.number("/TargetPort") && protocol(left) == protocol(right)
+pub(super) fn same_target(left: &PortConfig, right: &PortConfig) -> bool {
+    left.target_port == right.target_port && left.protocol == right.protocol
 }
 
 /// Whether `--publish-rm` removes the entry `old` from `all` published ports of a service. If the container's port has
 /// an entry for each mode, only the entry with the given mode is removed, as with `docker`.
-pub(super) fn is_removed(old: &Value, removed: &Value, all: &[Value]) -> bool {
-    let is_meant = |port: &Value| same_target(port, removed) && mode(port) == mode(removed);
+pub(super) fn is_removed(old: &PortConfig, removed: &PortConfig, all: &[PortConfig]) -> bool {
+    let is_meant =
+        |port: &PortConfig| same_target(port, removed) && port.publish_mode == removed.publish_mode;
     is_meant(old) || same_target(old, removed) && !all.iter().any(is_meant)
-}
-
-/// Specs of other clients may leave out the defaults.
-fn protocol(port: &Value) -> &str {
-    match port.text("/Protocol") {
-        "" => "tcp",
-        protocol => protocol,
-    }
-}
-
-fn mode(port: &Value) -> &str {
-    match port.text("/PublishMode") {
-        "" => "ingress",
-        mode => mode,
-    }
 }
 
 fn long(text: &str) -> Result<Value, String> {
@@ -129,17 +116,18 @@ impl PortRange {
 }
 
 /// The ports that `service ls` shows: those published on every node, as ranges.
-pub(super) fn ingress_ports(service: &Value) -> String {
+pub(super) fn ingress_ports(service: &Service) -> String {
     let mut ports: Vec<(String, u64, u64)> = service
-        .list("/Endpoint/Ports")
+        .endpoint
+        .ports
         .iter()
-        .filter(|port| port.text("/PublishMode") == "ingress")
+        .filter(|port| port.publish_mode == PublishMode::Ingress)
         .map(|port| {
-            let protocol = port.text("/Protocol").to_owned();
+            let protocol = port.protocol.to_string();
             (
                 protocol,
-                port.number("/PublishedPort"),
-                port.number("/TargetPort"),
+                port.published_port.into(),
+                port.target_port.into(),
             )
         })
         .collect();
@@ -168,6 +156,8 @@ pub(super) fn ingress_ports(service: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+
+    use shoal_samples::typed;
 
     use super::*;
 
@@ -216,7 +206,7 @@ mod tests {
         let removed = |option: &str, all: &[Value]| -> Vec<bool> {
             let option = port(option);
             all.iter()
-                .map(|old| is_removed(old, &option, all))
+                .map(|old| is_removed(&typed(old), &typed(&option), &typed::<Vec<_>>(all)))
                 .collect()
         };
         assert_eq!(removed("80", &both), [true, false]);
@@ -231,7 +221,7 @@ mod tests {
             json!({"Protocol": "tcp", "PublishedPort": published, "TargetPort": target,
                    "PublishMode": "ingress"})
         };
-        let service = |ports: Vec<Value>| json!({"Endpoint": {"Ports": ports}});
+        let service = |ports: Vec<Value>| typed(json!({"Endpoint": {"Ports": ports}}));
         let shown = ingress_ports(&service(vec![
             port(82, 8082),
             port(80, 8080),

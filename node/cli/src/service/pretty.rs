@@ -1,33 +1,35 @@
 //! `shoal service inspect --pretty`: a service in Docker's format for people.
 
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use std::time::Duration;
+
+use shoal_api_types::objects::{Labels, Service, spec};
 use shoal_options::size;
 use shoal_scheduler::spec::quantity::duration_text;
+use shoal_scheduler::spec::{UpdateConfig, UpdateOrder};
 
 use super::list::mode;
 use crate::format::words::harmless;
 
 /// Formats a service.
-pub(super) fn text(service: &Value) -> String {
+pub(super) fn text(service: &Service) -> String {
     let mut lines = vec![
         String::new(),
-        format!("ID:\t\t{}", service.text("/ID")),
-        format!("Name:\t\t{}", service.text("/Spec/Name")),
+        format!("ID:\t\t{}", service.id),
+        format!("Name:\t\t{}", service.spec.name),
     ];
-    labels(&mut lines, "Labels:", &service.pairs("/Spec/Labels"));
+    labels(&mut lines, "Labels:", &service.spec.labels);
     lines.push(format!("Service Mode:\t{}", mode_words(service)));
-    if let Some(replicas) = service.pointer("/Spec/Mode/Replicated/Replicas") {
+    if let Some(replicas) = service.spec.mode.replicated.and_then(|mode| mode.replicas) {
         lines.push(format!(" Replicas:\t{replicas}"));
     }
     update_status(service, &mut lines);
     placement(service, &mut lines);
-    for (field, title) in [
-        ("UpdateConfig", "UpdateConfig:"),
-        ("RollbackConfig", "RollbackConfig:"),
-    ] {
-        rollout(service, field, title, &mut lines);
-    }
+    rollout(service.spec.update_config.as_ref(), "Update", &mut lines);
+    rollout(
+        service.spec.rollback_config.as_ref(),
+        "Rollback",
+        &mut lines,
+    );
     container(service, &mut lines);
     mounts(service, &mut lines);
     resources(service, &mut lines);
@@ -41,7 +43,7 @@ pub(super) fn text(service: &Value) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn mode_words(service: &Value) -> &'static str {
+fn mode_words(service: &Service) -> &'static str {
     match mode(service) {
         "global" => "Global",
         "replicated job" => "ReplicatedJob",
@@ -50,31 +52,34 @@ fn mode_words(service: &Value) -> &'static str {
     }
 }
 
-fn labels(lines: &mut Vec<String>, title: &str, labels: &[(&str, &str)]) {
+fn labels(lines: &mut Vec<String>, title: &str, labels: &Labels) {
     if !labels.is_empty() {
         lines.push(title.to_owned());
         lines.extend(labels.iter().map(|(key, value)| format!(" {key}={value}")));
     }
 }
 
-fn update_status(service: &Value, lines: &mut Vec<String>) {
-    let status = |field: &str| service.text(&format!("/UpdateStatus/{field}"));
-    if status("State").is_empty() {
+fn update_status(service: &Service, lines: &mut Vec<String>) {
+    let status = &service.update_status;
+    if status.state.is_empty() {
         return;
     }
     lines.push("UpdateStatus:".into());
-    lines.push(format!(" State:\t\t{}", status("State")));
-    for (title, field) in [("Started", "StartedAt"), ("Completed", "CompletedAt")] {
-        if !status(field).is_empty() {
-            lines.push(format!(" {title}:\t{}", status(field)));
+    lines.push(format!(" State:\t\t{}", status.state));
+    for (title, at) in [
+        ("Started", &status.started_at),
+        ("Completed", &status.completed_at),
+    ] {
+        if !at.is_empty() {
+            lines.push(format!(" {title}:\t{at}"));
         }
     }
-    lines.push(format!(" Message:\t{}", status("Message")));
+    lines.push(format!(" Message:\t{}", status.message));
 }
 
-fn placement(service: &Value, lines: &mut Vec<String>) {
-    let constraints = service.texts("/Spec/TaskTemplate/Placement/Constraints");
-    let max = service.number("/Spec/TaskTemplate/Placement/MaxReplicas");
+fn placement(service: &Service, lines: &mut Vec<String>) {
+    let constraints = &service.spec.task_template.placement.constraints;
+    let max = service.spec.task_template.placement.max_replicas;
     if constraints.is_empty() && max == 0 {
         return;
     }
@@ -87,102 +92,98 @@ fn placement(service: &Value, lines: &mut Vec<String>) {
     }
 }
 
-fn rollout(service: &Value, field: &str, title: &str, lines: &mut Vec<String>) {
-    let base = format!("/Spec/{field}");
-    if !service.has(&base) {
-        return;
+fn rollout(config: Option<&UpdateConfig>, kind: &str, lines: &mut Vec<String>) {
+    let Some(config) = config else { return };
+    lines.push(format!("{kind}Config:"));
+    lines.push(format!(" Parallelism:\t{}", config.parallelism));
+    if config.delay > Some(Duration::ZERO) {
+        lines.push(format!(" Delay:\t\t{}", span(config.delay)));
     }
-    let at = |name: &str| format!("{base}/{name}");
-    lines.push(title.to_owned());
-    lines.push(format!(
-        " Parallelism:\t{}",
-        service.number(&at("Parallelism"))
-    ));
-    if service.number(&at("Delay")) > 0 {
-        lines.push(format!(" Delay:\t\t{}", span(service, &at("Delay"))));
-    }
-    lines.push(format!(
-        " On failure:\t{}",
-        service.text(&at("FailureAction"))
-    ));
-    lines.push(format!(
-        " Monitoring Period: {}",
-        span(service, &at("Monitor"))
-    ));
-    let ratio = service
-        .pointer(&at("MaxFailureRatio"))
-        .and_then(Value::as_f64);
-    lines.push(format!(" Max failure ratio: {}", ratio.unwrap_or(0.0)));
-    let order = match service.text(&at("Order")) {
-        "" => "stop-first",
-        order => order,
+    let order = if config.order == UpdateOrder::StartFirst {
+        "start-first"
+    } else {
+        "stop-first"
     };
-    lines.push(match field {
-        "UpdateConfig" => format!(" Update order:      {order}"),
-        _ => format!(" Rollback order:    {order}"),
-    });
+    lines.extend([
+        format!(" On failure:\t{}", spec::word(config.failure_action)),
+        format!(" Monitoring Period: {}", span(config.monitor)),
+        format!(" Max failure ratio: {}", config.max_failure_ratio),
+        format!(" {:<19}{order}", format!("{kind} order:")),
+    ]);
 }
 
-fn span(service: &Value, pointer: &str) -> String {
-    duration_text(i64::try_from(service.number(pointer)).unwrap_or(i64::MAX))
+fn span(time: Option<Duration>) -> String {
+    duration_text(i64::try_from(time.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX))
 }
 
-fn container(service: &Value, lines: &mut Vec<String>) {
-    let at = |name: &str| format!("/Spec/TaskTemplate/ContainerSpec/{name}");
+fn container(service: &Service, lines: &mut Vec<String>) {
+    let container = service.spec.container();
     lines.push("ContainerSpec:".into());
-    lines.push(format!(" Image:\t\t{}", service.text(&at("Image"))));
+    lines.push(format!(" Image:\t\t{}", container.image));
     // Like Docker's output, each of these lines ends with a space.
-    for (title, field) in [("Command", "Command"), ("Args", "Args"), ("Env", "Env")] {
-        let texts = service.texts(&at(field));
+    for (title, texts) in [
+        ("Command", &container.command),
+        ("Args", &container.args),
+        ("Env", &container.env),
+    ] {
         if !texts.is_empty() {
             let tabs = if title == "Command" { "\t" } else { "\t\t" };
             lines.push(format!(" {title}:{tabs}{} ", texts.join(" ")));
         }
     }
-    for (title, field) in [("Dir", "Dir"), ("User", "User")] {
-        if !service.text(&at(field)).is_empty() {
-            lines.push(format!(" {title}:\t\t{}", service.text(&at(field))));
+    for (title, text) in [("Dir", &container.dir), ("User", &container.user)] {
+        if !text.is_empty() {
+            lines.push(format!(" {title}:\t\t{text}"));
         }
     }
-    if let Some(init) = service.pointer(&at("Init")).and_then(Value::as_bool) {
+    if let Some(init) = container.init {
         lines.push(format!(" Init:\t\t{init}"));
     }
 }
 
-fn mounts(service: &Value, lines: &mut Vec<String>) {
-    let container = "/Spec/TaskTemplate/ContainerSpec";
-    let mounts = service.list(&format!("{container}/Mounts"));
+fn mounts(service: &Service, lines: &mut Vec<String>) {
+    let container = service.spec.container();
+    let mounts = &container.mounts;
     if !mounts.is_empty() {
         lines.push("Mounts:".into());
     }
     for mount in mounts {
-        let read_only = mount.pointer("/ReadOnly") == Some(&Value::Bool(true));
-        lines.push(format!(" Target:\t{}", mount.text("/Target")));
-        lines.push(format!("  Source:\t{}", mount.text("/Source")));
+        let read_only = mount.read_only;
+        lines.push(format!(" Target:\t{}", mount.target));
+        lines.push(format!("  Source:\t{}", mount.source));
         lines.push(format!("  ReadOnly:\t{read_only}"));
-        lines.push(format!("  Type:\t\t{}", mount.text("/Type")));
+        lines.push(format!("  Type:\t\t{}", spec::word(mount.kind)));
     }
-    for (title, field, name) in [
-        ("Configs:", "Configs", "/ConfigName"),
-        ("Secrets:", "Secrets", "/SecretName"),
-    ] {
-        let files = service.list(&format!("{container}/{field}"));
+    let configs = Vec::from_iter(
+        container
+            .configs
+            .iter()
+            .map(|one| (&one.file, &one.config_name)),
+    );
+    let secrets = Vec::from_iter(
+        container
+            .secrets
+            .iter()
+            .map(|one| (&one.file, &one.secret_name)),
+    );
+    for (title, files) in [("Configs:", configs), ("Secrets:", secrets)] {
         if !files.is_empty() {
             lines.push(title.into());
         }
-        for file in files {
-            lines.push(format!(" Target:\t{}", file.text("/File/Name")));
-            lines.push(format!("  Source:\t{}", file.text(name)));
+        for (file, name) in files {
+            lines.push(format!(
+                " Target:\t{}",
+                file.as_ref().map_or("", |file| &file.name)
+            ));
+            lines.push(format!("  Source:\t{name}"));
         }
     }
 }
 
-fn resources(service: &Value, lines: &mut Vec<String>) {
-    let base = "/Spec/TaskTemplate/Resources";
-    let groups = ["Reservations", "Limits"].map(|group| {
-        let at = |field: &str| service.number(&format!("{base}/{group}/{field}"));
-        (group, at("NanoCPUs"), at("MemoryBytes"))
-    });
+fn resources(service: &Service, lines: &mut Vec<String>) {
+    let all = &service.spec.task_template.resources;
+    let groups = [("Reservations", &all.reservations), ("Limits", &all.limits)]
+        .map(|(group, of)| (group, of.nano_cpus, of.memory_bytes.unsigned_abs()));
     if groups
         .iter()
         .all(|(_, cpus, memory)| *cpus == 0 && *memory == 0)
@@ -204,44 +205,46 @@ fn resources(service: &Value, lines: &mut Vec<String>) {
     }
 }
 
-fn endpoint(service: &Value, lines: &mut Vec<String>) {
-    let networks = service.list("/Spec/TaskTemplate/Networks");
+fn endpoint(service: &Service, lines: &mut Vec<String>) {
+    let networks = &service.spec.task_template.networks;
     if !networks.is_empty() {
-        let names: Vec<&str> = networks.iter().map(|net| net.text("/Target")).collect();
+        let names: Vec<&str> = networks.iter().map(|net| net.target.as_str()).collect();
         lines.push(format!("Networks: {} ", names.join(" ")));
     }
     lines.push(format!(
         "Endpoint Mode:\t{}",
-        service.text("/Spec/EndpointSpec/Mode")
+        service
+            .spec
+            .endpoint_spec
+            .as_ref()
+            .map_or("", |spec| &spec.mode)
     ));
-    let ports = service.list("/Endpoint/Ports");
+    let ports = &service.endpoint.ports;
     if !ports.is_empty() {
         lines.push("Ports:".into());
     }
     for port in ports {
         lines.extend([
-            format!(" PublishedPort = {}", port.number("/PublishedPort")),
-            format!("  Protocol = {}", port.text("/Protocol")),
-            format!("  TargetPort = {}", port.number("/TargetPort")),
-            format!("  PublishMode = {}", port.text("/PublishMode")),
+            format!(" PublishedPort = {}", port.published_port),
+            format!("  Protocol = {}", port.protocol),
+            format!("  TargetPort = {}", port.target_port),
+            format!("  PublishMode = {}", spec::word(port.publish_mode)),
         ]);
     }
 }
 
-fn health(service: &Value, lines: &mut Vec<String>) {
-    let base = "/Spec/TaskTemplate/ContainerSpec/Healthcheck";
-    if !service.has(base) {
+fn health(service: &Service, lines: &mut Vec<String>) {
+    let Some(check) = &service.spec.container().healthcheck else {
         return;
-    }
-    let at = |name: &str| format!("{base}/{name}");
+    };
     lines.extend([
         " Healthcheck:".to_owned(),
-        format!("  Interval = {}", span(service, &at("Interval"))),
-        format!("  Retries = {}", service.number(&at("Retries"))),
-        format!("  StartPeriod =\t{}", span(service, &at("StartPeriod"))),
-        format!("  Timeout =\t{}", span(service, &at("Timeout"))),
+        format!("  Interval = {}", span(check.interval)),
+        format!("  Retries = {}", check.retries),
+        format!("  StartPeriod =\t{}", span(check.start_period)),
+        format!("  Timeout =\t{}", span(check.timeout)),
     ]);
-    let tests = service.texts(&at("Test"));
+    let tests = &check.test;
     if !tests.is_empty() {
         lines.push("  Tests:".into());
         lines.extend(tests.iter().map(|test| format!("\t Test = {test}")));
@@ -252,12 +255,14 @@ fn health(service: &Value, lines: &mut Vec<String>) {
 mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
     fn control_characters_of_a_spec_are_not_printed() {
         let labels = json!({"a": "\u{1b}[2J\nName:\t\tother"});
-        let shown = text(&json!({"Spec": {"Name": "web", "Labels": labels}}));
+        let shown = text(&typed(json!({"Spec": {"Name": "web", "Labels": labels}})));
         assert!(shown.contains("\nName:\t\tweb\n"), "{shown:?}");
         assert!(shown.contains("\n a= [2J Name:\t\tother\n"), "{shown:?}");
     }

@@ -2,9 +2,9 @@
 
 use clap::Args;
 use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::Target,
 };
 use shoal_options::values::WriteArgs;
@@ -52,7 +52,7 @@ pub(super) async fn run(session: &mut Session, args: ScaleArgs) -> Result<(), Cl
         let mut changes = Vec::new();
         for (name, replicas) in &args.scales {
             let (service, spec) = scaled_spec(session, name, *replicas).await?;
-            changes.push(plan::planned_change(Some(service.text("/ID")), Some(&spec)));
+            changes.push(plan::planned_change(Some(service.id.as_str()), Some(&spec)));
         }
         return plan::show(session, changes).await;
     }
@@ -86,7 +86,7 @@ async fn set_replicas(
     name: &str,
     replicas: u64,
     write: WriteArgs,
-) -> Result<Value, CliError> {
+) -> Result<Service, CliError> {
     let (service, spec) = scaled_spec(session, name, replicas).await?;
     let target = Target::update("/services", &service, write);
     let written = session.client.post(&target, Some(&spec)).await?;
@@ -99,16 +99,16 @@ async fn scaled_spec(
     session: &Session,
     name: &str,
     replicas: u64,
-) -> Result<(Value, Value), CliError> {
-    let service: Value = session.client.get(service_target(name)).await?;
-    let mut spec = service.get("Spec").cloned().unwrap_or_default();
-    if spec.has("/Mode/Replicated") {
+) -> Result<(Service, Value), CliError> {
+    let service: Service = session.client.get(service_target(name)).await?;
+    let mut spec = service.spec.json().clone();
+    if service.spec.mode.replicated.is_some() {
         set(
             &mut spec,
             &["Mode", "Replicated", "Replicas"],
             replicas.into(),
         );
-    } else if spec.has("/Mode/ReplicatedJob") {
+    } else if service.spec.mode.replicated_job.is_some() {
         let path = ["Mode", "ReplicatedJob", "TotalCompletions"];
         set(&mut spec, &path, replicas.into());
     } else {

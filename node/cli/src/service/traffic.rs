@@ -1,8 +1,8 @@
 //! `shoal service traffic`: shows the network traffic that a node carries for services.
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
+use shoal_net::balancer::Traffic;
 use shoal_options::size;
 
 use super::super::{
@@ -40,18 +40,18 @@ pub(crate) struct TrafficArgs {
 
 /// Prints the traffic of the named services, or of all.
 pub(super) async fn print(session: &mut Session, args: TrafficArgs) -> Result<(), CliError> {
-    let all: Vec<Value> = session.client.get("/shoal/v1/traffic").await?;
-    let is_meant = |one: &&Value| {
-        let (name, id) = (one.text("/Name"), one.text("/ServiceID"));
+    let all: Vec<Traffic> = session.client.get("/shoal/v1/traffic").await?;
+    let is_meant = |one: &&Traffic| {
+        let (name, id) = (one.name.as_str(), one.service.to_string());
         args.services.is_empty()
             || args
                 .services
                 .iter()
-                .any(|asked| asked == name || asked == id)
+                .any(|asked| asked == name || *asked == id)
     };
     for asked in &args.services {
         let mut known = all.iter();
-        if !known.any(|one| one.text("/Name") == asked || one.text("/ServiceID") == asked) {
+        if !known.any(|one| one.name == *asked || one.service.to_string() == *asked) {
             return Err(CliError::failed(format!("no such service: {asked}")));
         }
     }
@@ -59,23 +59,25 @@ pub(super) async fn print(session: &mut Session, args: TrafficArgs) -> Result<()
     args.list.print(&mut session.out, &LAYOUT, rows.collect())
 }
 
-fn service_row(one: &Value) -> Row {
-    let number = |key: &str| one.number(key);
-    let of_all = |now: &str, ever: &str| format!("{} of {}", number(now), number(ever));
+fn service_row(one: &Traffic) -> Row {
+    let of_all = |now: u64, ever: u64| format!("{now} of {ever}");
     let mut row = row([
-        ("ID", one.text("/ServiceID").to_owned()),
-        ("Name", one.text("/Name").to_owned()),
-        ("Connections", of_all("/Connections", "/ConnectionsTotal")),
-        ("Flows", of_all("/Flows", "/FlowsTotal")),
-        ("ToTasks", size::show(number("/BytesToTasks"))),
-        ("FromTasks", size::show(number("/BytesFromTasks"))),
+        ("ID", one.service.to_string()),
+        ("Name", one.name.clone()),
+        (
+            "Connections",
+            of_all(one.connections, one.connections_total),
+        ),
+        ("Flows", of_all(one.flows, one.flows_total)),
+        ("ToTasks", size::show(one.bytes_to_tasks)),
+        ("FromTasks", size::show(one.bytes_from_tasks)),
     ]);
     for (name, count) in [
-        ("Served", number("/Served")),
-        ("Refused", number("/NoTask") + number("/Full")),
-        ("PassedOver", number("/PassedOver")),
-        ("Relayed", number("/Around")),
-        ("Dropped", number("/PacketsDropped")),
+        ("Served", one.served),
+        ("Refused", one.no_task + one.full),
+        ("PassedOver", one.passed_over),
+        ("Relayed", one.relayed),
+        ("Dropped", one.packets_dropped),
     ] {
         row.insert(name.into(), count.into());
     }

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{Service, spec};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use super::{
@@ -90,8 +91,8 @@ pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), C
         )
         .await;
     }
-    let service: Value = session.client.get(&service_target(&args.service)).await?;
-    let mut spec = service.get("Spec").cloned().unwrap_or_default();
+    let service: Service = session.client.get(&service_target(&args.service)).await?;
+    let mut spec = service.spec.json().clone();
     change(&mut spec, &args)?;
     args.lists.apply(session, &mut spec).await?;
     let credentials = args.registry.header(session, &spec)?;
@@ -110,7 +111,7 @@ pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), C
 
 /// Runs `service rollback`.
 pub(super) async fn rollback(session: &mut Session, args: RollbackArgs) -> Result<(), CliError> {
-    let service: Value = session.client.get(&service_target(&args.service)).await?;
+    let service: Service = session.client.get(&service_target(&args.service)).await?;
     if args.plan {
         let missing = || {
             CliError::failed(format!(
@@ -118,11 +119,14 @@ pub(super) async fn rollback(session: &mut Session, args: RollbackArgs) -> Resul
                 args.service
             ))
         };
-        let previous = service.get("PreviousSpec").ok_or_else(missing)?;
-        return plan::show_service(session, &service, Some(previous)).await;
+        let previous = service.previous_spec.as_ref().ok_or_else(missing)?;
+        return plan::show_service(session, &service, Some(previous.json())).await;
     }
     let target = Target::update("/services", &service, args.write).with("rollback", "previous");
-    let written = session.client.post(&target, service.get("Spec")).await?;
+    let written = session
+        .client
+        .post(&target, Some(service.spec.json()))
+        .await?;
     session.warn(&written)?;
     session.out.line(&args.service)?;
     follow::run(session, &args.follow, &[service], true).await
@@ -141,7 +145,10 @@ fn change(spec: &mut Value, args: &UpdateArgs) -> Result<(), CliError> {
         set(spec, &container("Args"), words(line)?.into());
     }
     if args.force {
-        let count = spec.number("/TaskTemplate/ForceUpdate").wrapping_add(1);
+        let count = spec::of_service(spec)
+            .task_template
+            .force_update
+            .wrapping_add(1);
         set(spec, &["TaskTemplate", "ForceUpdate"], count.into());
     }
     args.flags.apply(spec)

@@ -1,7 +1,8 @@
 //! The changes of a deployment. They are all known, and can be checked, before the first one is made.
 
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Service, spec};
+use shoal_client::error::CliError;
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::spec::ServiceSpec;
 
@@ -17,7 +18,7 @@ use crate::{plan::planned_change, registry::RegistryArgs, remove, session::Sessi
 /// What a deployment changes, in this order.
 pub(crate) struct Changes<'a> {
     /// Services that are no longer in the Compose files.
-    gone: Vec<&'a Value>,
+    gone: Vec<&'a Service>,
     /// Networks to create.
     networks: Vec<(&'a str, &'a Value)>,
     /// All secrets and configs of the Compose files.
@@ -33,16 +34,16 @@ impl<'a> Changes<'a> {
         session: &mut Session,
         stack: &str,
         plan: &'a StackPlan,
-        existing: &'a [Value],
+        existing: &'a [Service],
         prunes: bool,
         (registry, resolve): (RegistryArgs, Resolve),
     ) -> Result<Self, CliError> {
-        let is_in_files = |service: &Value| {
+        let is_in_files = |service: &Service| {
             let mut wanted = plan.services.iter();
-            wanted.any(|(_, spec)| spec.text("/Name") == service.text("/Spec/Name"))
+            wanted.any(|(_, spec)| spec::name(spec) == service.spec.name.as_str())
         };
         let left_out = existing.iter().filter(|service| !is_in_files(service));
-        let left_out: Vec<&Value> = left_out.collect();
+        let left_out: Vec<&Service> = left_out.collect();
         let networks = networks::missing(session, stack, &plan.networks).await?;
         let mut services = Vec::new();
         for service in &plan.services {
@@ -63,7 +64,7 @@ impl<'a> Changes<'a> {
             true => left_out,
             false => {
                 let new = services.iter().filter(|service| service.id().is_none());
-                let old = left_out.iter().map(|service| &service["Spec"]);
+                let old = left_out.iter().map(|service| service.spec.json());
                 for warning in renamed::warnings(new.map(|service| &service.spec), old) {
                     session.out.note(&format!("warning: {warning}"))?;
                 }
@@ -87,7 +88,7 @@ impl<'a> Changes<'a> {
     /// The changes, for the agent to check. Services that stay the same are not among them.
     pub(crate) fn planned(&self) -> Vec<Value> {
         let gone = self.gone.iter();
-        let gone = gone.map(|service| planned_change(Some(service.text("/ID")), None));
+        let gone = gone.map(|service| planned_change(Some(service.id.as_str()), None));
         let networks = self.networks.iter();
         let networks = networks.map(|(_, spec)| json!({ "Network": spec }));
         let files = self.files.iter().filter_map(StackFile::planned);
@@ -123,7 +124,7 @@ impl<'a> Changes<'a> {
         made: &mut Vec<String>,
     ) -> Result<Vec<String>, CliError> {
         for service in &self.gone {
-            let (id, name) = (service.text("/ID"), service.text("/Spec/Name"));
+            let (id, name) = (service.id.as_str(), service.spec.name.as_str());
             remove::part(session, "service", id, name, write).await?;
             made.push(format!("removed service {name}"));
         }
@@ -149,7 +150,7 @@ impl<'a> Changes<'a> {
             }
             ids.push(service.put(session, write).await?);
             let what = known.map_or("created", |_| "updated");
-            made.push(format!("{what} service {}", service.spec.text("/Name")));
+            made.push(format!("{what} service {}", spec::name(&service.spec)));
         }
         for file in &self.files {
             versions::remove_unused(session, file.kind(), &file.others, write).await?;
@@ -160,8 +161,7 @@ impl<'a> Changes<'a> {
 
 /// Whether other services can wait for this one to complete.
 fn is_awaited(spec: &Value) -> bool {
-    spec.has("/Mode/ReplicatedJob")
-        || spec.has("/Mode/GlobalJob")
+    spec::of_service(spec).mode.is_job()
         || spec["TaskTemplate"]["RestartPolicy"]["Condition"] == "none"
 }
 

@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, path::Path};
 
 use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::{Service, spec};
+use shoal_client::error::CliError;
 use shoal_compose as compose;
 use shoal_compose::{Dialect, Environment, Options, Project, Source};
 use shoal_scheduler::spec::{Folder, ServiceSpec};
@@ -12,8 +13,8 @@ use crate::session::Session;
 
 /// The names of the variables that differ between two specs. Their values may be passwords.
 fn different_variables(one: &Value, other: &Value) -> Option<String> {
-    let [one, other] =
-        [one, other].map(|spec| BTreeSet::from_iter(spec.texts("/TaskTemplate/ContainerSpec/Env")));
+    let [one, other] = [one, other]
+        .map(|spec| BTreeSet::from_iter(spec::of_service(spec).task_template.container_spec.env));
     let names = BTreeSet::from_iter(
         one.symmetric_difference(&other)
             .filter_map(|pair| Some(pair.split_once('=')?.0)),
@@ -50,16 +51,12 @@ pub(super) fn other_variables(
 pub(super) fn warn_of_new_services(
     session: &mut Session,
     services: &[(String, Value)],
-    existing: &[Value],
+    existing: &[Service],
 ) -> Result<(), CliError> {
     let specs = services
         .iter()
         .filter_map(|(_, spec)| serde_json::from_value::<ServiceSpec>(spec.clone()).ok());
-    for spec in specs.filter(|spec| {
-        existing
-            .iter()
-            .all(|known| known["Spec"]["Name"] != spec.name)
-    }) {
+    for spec in specs.filter(|spec| existing.iter().all(|known| known.spec.name != spec.name)) {
         let (name, container) = (&spec.name, spec.container());
         for (variable, value) in container.env.iter().filter_map(|pair| pair.split_once('=')) {
             if !has_known_subjects(value) {
@@ -81,11 +78,11 @@ pub(super) fn warn_of_new_services(
 pub(crate) fn show_switch(
     session: &mut Session,
     services: &[(String, Value)],
-    existing: &[Value],
+    existing: &[Service],
 ) -> Result<bool, CliError> {
     let mut has_any = false;
     for (_, new) in services {
-        let mut olds = existing.iter().map(|known| &known["Spec"]);
+        let mut olds = existing.iter().map(|known| known.spec.json());
         let Some(old) = olds.find(|old| {
             old["Name"] == new["Name"]
                 && old["Labels"][Dialect::LABEL] != new["Labels"][Dialect::LABEL]
@@ -119,7 +116,7 @@ pub(crate) fn show_switch(
         let changes: String = parts.chain(variables).collect();
         session.out.note(&format!(
             "Service {} was deployed with `{command}`, which reads files differently{changes}",
-            new.text("/Name")
+            spec::name(new)
         ))?;
         has_any = true;
     }

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use shoal_api_types::error_code::ErrorCode;
-use shoal_client::{client::Written, error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::File;
+use shoal_client::{client::Written, error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::spec::ServiceSpec;
 
@@ -41,9 +42,9 @@ pub(super) struct StackFile<'a> {
     /// The name of the version with the file's value.
     name: String,
     /// The other versions. None for an external secret or config.
-    pub(super) others: Vec<Value>,
+    pub(super) others: Vec<File>,
     /// The secret or config as it is. None: it has to be created.
-    known: Option<Value>,
+    known: Option<File>,
     /// The spec with the value. None: it is external, and stays as it is.
     spec: Option<Value>,
 }
@@ -54,7 +55,7 @@ impl<'a> StackFile<'a> {
     pub(super) async fn look_up(session: &Session, plan: &'a FilePlan) -> Result<Self, CliError> {
         let (kind, name) = (plan.kind(), &plan.name);
         let all = versions::of(session, kind, name).await?;
-        let name_of = |known: &Value| known.text("/Spec/Name").to_owned();
+        let name_of = |known: &File| known.spec.name.clone();
         let Some(file) = &plan.file else {
             let Some(newest) = all.first() else {
                 let word = kind.word();
@@ -122,7 +123,7 @@ impl<'a> StackFile<'a> {
 
     /// The id. None: the secret or config has to be created.
     pub(super) fn id(&self) -> Option<&str> {
-        self.known.as_ref().map(|known| known.text("/ID"))
+        self.known.as_ref().map(|known| known.id.as_str())
     }
 
     /// What has to be created, without the value, for the agent to check. None: the secret or config exists.
@@ -157,7 +158,7 @@ impl<'a> StackFile<'a> {
             CliError::failed(format!("{} was changed in the meantime", self.title()))
         })?;
         session.warn(&written)?;
-        Ok(is_new.then(|| written.body.text("/ID").to_owned()))
+        is_new.then(|| written.id()).transpose()
     }
 
     /// Sends the spec to the agent. With `is_dry_run`, the agent only checks the value. `None`: this version exists
@@ -221,7 +222,7 @@ pub(super) async fn in_stack(
     session: &Session,
     kind: Kind,
     stack: &str,
-) -> Result<Vec<Value>, CliError> {
+) -> Result<Vec<File>, CliError> {
     let target = Target::new(kind.path()).filtered(&of_stack(stack));
     session.client.get(&target).await
 }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use shoal_api_types::objects::Service;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -28,11 +27,10 @@ const LAYOUT: Layout = Layout {
 pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
     let filters = Filters::default().and("label", STACK_LABEL);
     let target = Target::new("/services").filtered(&filters);
-    let services: Vec<Value> = session.client.get(&target).await?;
+    let services: Vec<Service> = session.client.get(&target).await?;
     let mut stacks: BTreeMap<&str, usize> = BTreeMap::new();
     for service in &services {
-        let labels = service.pairs("/Spec/Labels");
-        if let Some((_, stack)) = labels.iter().find(|(key, _)| *key == STACK_LABEL) {
+        if let Some(stack) = service.spec.labels.get(STACK_LABEL) {
             *stacks.entry(stack).or_default() += 1;
         }
     }

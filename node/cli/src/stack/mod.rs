@@ -15,10 +15,9 @@ mod versions;
 use clap::{Args, Subcommand};
 pub use files::FilePlan;
 pub use load::{LoadStack, StackPlan, load_stack};
-use serde_json::Value;
+use shoal_api_types::objects::{File, Network, Service};
 use shoal_client::{
     error::{CliError, each},
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::WriteArgs;
@@ -113,7 +112,10 @@ pub(super) fn of_stack(stack: &str) -> Filters {
 }
 
 /// The services of a stack. Their specs are as they were written, so that they can be compared with those of a file.
-pub(super) async fn stack_services(session: &Session, stack: &str) -> Result<Vec<Value>, CliError> {
+pub(super) async fn stack_services(
+    session: &Session,
+    stack: &str,
+) -> Result<Vec<Service>, CliError> {
     let target = Target::new("/services").with("as-written", true);
     let target = target.filtered(&of_stack(stack));
     session.client.get(&target).await
@@ -157,27 +159,26 @@ pub(super) async fn remove_stack(
     let networks = networks::in_stack(session, stack).await?;
     let secrets = files::in_stack(session, Kind::Secret, stack).await?;
     let configs = files::in_stack(session, Kind::Config, stack).await?;
-    let parts = [&services, &secrets, &configs, &networks];
-    if parts.iter().all(|part| part.is_empty()) {
+    if services.is_empty() && secrets.is_empty() && configs.is_empty() && networks.is_empty() {
         return session
             .out
             .note(&format!("Nothing found in stack: {stack}"));
     }
-    services.sort_by(|a, b| a.text("/Spec/Name").cmp(b.text("/Spec/Name")));
-    each(&services, async |service: &Value| {
-        let (id, name) = (service.text("/ID"), service.text("/Spec/Name"));
+    services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
+    each(&services, async |service: &Service| {
+        let (id, name) = (service.id.as_str(), service.spec.name.as_str());
         remove::part(session, "service", id, name, write).await
     })
     .await?;
     for (kind, files) in [(Kind::Secret, &secrets), (Kind::Config, &configs)] {
-        each(files, async |file: &Value| {
-            let (id, name) = (file.text("/ID"), file.text("/Spec/Name"));
+        each(files, async |file: &File| {
+            let (id, name) = (file.id.as_str(), file.spec.name.as_str());
             remove::part(session, kind.word(), id, name, write).await
         })
         .await?;
     }
-    each(&networks, async |network: &Value| {
-        let (id, name) = (network.text("/Id"), network.text("/Name"));
+    each(&networks, async |network: &Network| {
+        let (id, name) = (network.id.as_str(), network.name.as_str());
         remove::part(session, "network", id, name, write).await
     })
     .await

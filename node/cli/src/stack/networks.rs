@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::Network;
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use super::of_stack;
@@ -24,7 +25,7 @@ pub(super) async fn missing<'a>(
         return Ok(missing);
     }
     let own = in_stack(session, stack).await?;
-    let own: BTreeSet<&str> = own.iter().map(|network| network.text("/Name")).collect();
+    let own: BTreeSet<&str> = own.iter().map(|network| network.name.as_str()).collect();
     for (name, spec) in networks {
         match spec {
             Some(_) if own.contains(name.as_str()) => {}
@@ -70,7 +71,7 @@ async fn must_be_there(session: &Session, name: &str) -> Result<(), CliError> {
 }
 
 /// The networks that belong to a stack.
-pub(super) async fn in_stack(session: &Session, stack: &str) -> Result<Vec<Value>, CliError> {
+pub(super) async fn in_stack(session: &Session, stack: &str) -> Result<Vec<Network>, CliError> {
     let target = Target::new("/networks").filtered(&of_stack(stack));
     session.client.get(&target).await
 }

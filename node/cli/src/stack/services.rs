@@ -1,8 +1,9 @@
 //! Creates and updates the services of a stack.
 
 use serde_json::Value;
+use shoal_api_types::objects::{Service, spec};
 use shoal_api_types::spec_defaults::ask_for_the_same;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
 use crate::{pinning, plan::planned_change, registry::RegistryArgs, session::Session, x_shoal};
@@ -29,7 +30,9 @@ pub(super) async fn pin_images(
 ) -> Result<(), CliError> {
     let keep_digests = |services: &mut [StackService<'_>]| {
         for service in services {
-            pinning::keep_digest(&mut service.spec, service.known.unwrap_or(&Value::Null));
+            if let Some(known) = service.known {
+                pinning::keep_digest(&mut service.spec, known);
+            }
         }
     };
     if when == Resolve::Changed {
@@ -55,7 +58,7 @@ pub(super) struct StackService<'a> {
     /// The name within the stack.
     name: &'a str,
     /// The service as it is. None: it has to be created.
-    known: Option<&'a Value>,
+    known: Option<&'a Service>,
     /// The spec that it should have.
     pub(super) spec: Value,
     /// The credentials for its registry, if the user wants to send them.
@@ -67,11 +70,11 @@ impl<'a> StackService<'a> {
     pub(super) fn of(
         session: &mut Session,
         (name, spec): &'a (String, Value),
-        existing: &'a [Value],
+        existing: &'a [Service],
         registry: RegistryArgs,
     ) -> Result<Self, CliError> {
         let mut existing = existing.iter();
-        let known = existing.find(|known| known.text("/Spec/Name") == spec.text("/Name"));
+        let known = existing.find(|known| known.spec.name == spec::name(spec));
         let mut spec = spec.clone();
         if let Some(known) = known {
             keep_forced(&mut spec, known);
@@ -88,7 +91,7 @@ impl<'a> StackService<'a> {
     /// Whether the service has to be created or updated. With credentials, it is updated even if nothing changed: that
     /// replaces no task, but gives the nodes the new credentials.
     pub(super) fn is_changed(&self) -> bool {
-        let is_same = |known: &Value| ask_for_the_same(&known["Spec"], &self.spec);
+        let is_same = |known: &Service| ask_for_the_same(known.spec.json(), &self.spec);
         self.credentials.is_some() || !self.known.is_some_and(is_same)
     }
 
@@ -99,7 +102,7 @@ impl<'a> StackService<'a> {
 
     /// The id. None: the service has to be created.
     pub(super) fn id(&self) -> Option<&'a str> {
-        self.known.map(|known| known.text("/ID"))
+        self.known.map(|known| known.id.as_str())
     }
 
     /// Creates or updates the service. Returns its id.
@@ -108,10 +111,10 @@ impl<'a> StackService<'a> {
         session: &mut Session,
         write: WriteArgs,
     ) -> Result<String, CliError> {
-        let name = self.spec.text("/Name");
+        let name = spec::name(&self.spec);
         let (line, target) = match self.known {
             Some(known) => {
-                let line = format!("Updating service {name} (id: {})", known.text("/ID"));
+                let line = format!("Updating service {name} (id: {})", known.id);
                 (line, Target::update("/services", known, write))
             }
             None => {
@@ -129,15 +132,15 @@ impl<'a> StackService<'a> {
             other => other,
         })?;
         session.warn(&written)?;
-        let id = self.id().unwrap_or_else(|| written.body.text("/ID"));
-        Ok(id.to_owned())
+        self.id()
+            .map_or_else(|| written.id(), |id| Ok(id.to_owned()))
     }
 }
 
 /// Keeps the counter that `service update --force` has raised. Without it, the deployment would replace the tasks
 /// again.
-fn keep_forced(spec: &mut Value, service: &Value) {
-    let forced = service.pointer("/Spec/TaskTemplate/ForceUpdate");
+fn keep_forced(spec: &mut Value, service: &Service) {
+    let forced = service.spec.json().pointer("/TaskTemplate/ForceUpdate");
     if let (Some(forced), Some(task)) = (forced, spec.get_mut("TaskTemplate")) {
         task["ForceUpdate"] = forced.as_u64().max(task["ForceUpdate"].as_u64()).into();
     }

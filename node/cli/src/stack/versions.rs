@@ -6,9 +6,9 @@
 use std::cmp::Reverse;
 
 use serde_json::Value;
+use shoal_api_types::objects::File;
 use shoal_client::{
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 use shoal_options::values::WriteArgs;
@@ -20,22 +20,23 @@ pub(crate) const LABEL: &str = "shoal.version-of";
 /// So many characters of a name leave room for the version.
 const STEM_MAX: usize = 56;
 
-fn number(version: &Value) -> u64 {
+fn number(version: &File) -> u64 {
     let suffix = version
-        .text("/Spec/Name")
+        .spec
+        .name
         .rsplit_once(".v")
-        .filter(|_| version["Spec"]["Labels"][LABEL].is_string());
+        .filter(|_| version.spec.labels.contains_key(LABEL));
     suffix
         .and_then(|(_, number)| number.parse().ok())
         .unwrap_or(1)
 }
 
 /// The versions of a secret or config, the newest first.
-pub(super) async fn of(session: &Session, kind: Kind, name: &str) -> Result<Vec<Value>, CliError> {
+pub(super) async fn of(session: &Session, kind: Kind, name: &str) -> Result<Vec<File>, CliError> {
     let list = async |filters: Filters| {
         session
             .client
-            .get::<Vec<Value>>(Target::new(kind.path()).filtered(&filters))
+            .get::<Vec<File>>(Target::new(kind.path()).filtered(&filters))
             .await
     };
     let first = file::only_one(
@@ -44,14 +45,14 @@ pub(super) async fn of(session: &Session, kind: Kind, name: &str) -> Result<Vec<
         list(Filters::default().and("names", name)).await?,
     )?;
     let mut all = list(Filters::default().and("label", &format!("{LABEL}={name}"))).await?;
-    all.retain(|one| one["Spec"]["Labels"][LABEL] == name);
+    all.retain(|one| one.spec.labels.get(LABEL).is_some_and(|of| of == name));
     all.extend(first);
     all.sort_by_key(|one| Reverse(number(one)));
     Ok(all)
 }
 
 /// The name for a new version. `all`: the versions that exist, the newest first.
-pub(super) fn next_name(name: &str, all: &[Value]) -> String {
+pub(super) fn next_name(name: &str, all: &[File]) -> String {
     match all.first() {
         Some(newest) => format!("{name:.STEM_MAX$}.v{}", number(newest).saturating_add(1)),
         None => name.to_owned(),
@@ -62,7 +63,7 @@ pub(super) fn next_name(name: &str, all: &[Value]) -> String {
 pub(super) async fn remove_unused(
     session: &mut Session,
     kind: Kind,
-    versions: &[Value],
+    versions: &[File],
     write: WriteArgs,
 ) -> Result<(), CliError> {
     if versions.is_empty() {
@@ -72,9 +73,9 @@ pub(super) async fn remove_unused(
     // A stack leaves alone what somebody has created by hand.
     for version in versions
         .iter()
-        .filter(|one| one["Spec"]["Labels"][super::STACK_LABEL].is_string())
+        .filter(|one| one.spec.labels.contains_key(super::STACK_LABEL))
     {
-        let (id, name) = (version.text("/ID"), version.text("/Spec/Name"));
+        let (id, name) = (version.id.as_str(), version.spec.name.as_str());
         let as_certificate = format!("\"shoal.certificate\":\"{name}\"");
         if !services.contains(id) && !services.contains(&as_certificate) {
             remove::part(session, kind.word(), id, name, write).await?;

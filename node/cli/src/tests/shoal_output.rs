@@ -20,8 +20,8 @@ fn only_the_token_is_printed_to_stdout() {
             "GET",
             "/shoal/v1/tokens",
             200,
-            br#"[{"ID":"t1","CreatedAt":"2026-11-22T10:00:00Z","TTL":3600,"Uses":null,"Used":2},
-                 {"ID":"t2","CreatedAt":"2026-11-22T10:04:00Z","TTL":null,"Uses":3,"Used":0},
+            br#"[{"ID":"t1","CreatedAt":"2026-11-22T10:00:00Z","ExpiresAt":"2026-11-22T11:00:00Z","Uses":null,"Used":2},
+                 {"ID":"t2","CreatedAt":"2026-11-22T10:04:00Z","ExpiresAt":null,"Uses":3,"Used":0},
                  {"ID":"t3","CreatedAt":"2026-11-22T08:00:00Z","ExpiresAt":"2026-11-22T09:00:00Z",
                   "Uses":null,"Used":0,"Standing":true}]"#
                 .to_vec(),

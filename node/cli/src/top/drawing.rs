@@ -10,12 +10,11 @@ use ratatui::{
     text::Line,
     widgets::{Cell, Paragraph, Row, Table, TableState},
 };
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::{Disk, NodeOverview, Overview, TaskUsage};
 
 use super::{
     pane::Pane,
-    state::{Sort, State, amount, state_word},
+    state::{Sort, State, state_word},
 };
 use crate::format::{natural, words::harmless};
 
@@ -44,7 +43,13 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State) {
         return draw_pane(frame, pane, main);
     }
     let overview = &state.latest.overview;
-    let mut alarms = [overview.texts("/Alarms"), overview.texts("/Warnings")].concat();
+    let mut alarms = Vec::from_iter(
+        overview
+            .alarms
+            .iter()
+            .chain(&overview.warnings)
+            .map(String::as_str),
+    );
     let rest = alarms.split_off(alarms.len().min(ALARMS_MAX)).len();
     let more = format!("and {rest} more");
     let alarms = alarms
@@ -54,7 +59,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State) {
         .map(|text| Line::from(harmless(text)).red())
         .collect();
     let height = |rows: usize| u16::try_from(rows).unwrap_or(u16::MAX);
-    let machines = height(overview.list("/Nodes").len() + 2).min(main.height / 3 + 2);
+    let machines = height(overview.nodes.len() + 2).min(main.height / 3 + 2);
     let [top, middle, rest] = Layout::vertical([
         Length(machines),
         Length(height(alarms.len() + usize::from(!alarms.is_empty()))),
@@ -67,53 +72,50 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State) {
 }
 
 /// Machines with a problem come first, because not all may fit.
-fn draw_machines(frame: &mut Frame<'_>, overview: &Value, area: Rect) {
-    let mut nodes: Vec<&Value> = overview.list("/Nodes").iter().collect();
+fn draw_machines(frame: &mut Frame<'_>, overview: &Overview, area: Rect) {
+    let mut nodes: Vec<&NodeOverview> = overview.nodes.iter().collect();
     nodes.sort_by(|a, b| {
-        (a["Status"] == "ready")
-            .cmp(&(b["Status"] == "ready"))
-            .then_with(|| natural::compare(a.text("/Name"), b.text("/Name")))
+        (a.status == "ready")
+            .cmp(&(b.status == "ready"))
+            .then_with(|| natural::compare(&a.name, &b.name))
     });
     let fitting = usize::from(area.height.saturating_sub(2));
     let rest = nodes.split_off(nodes.len().min(fitting)).len();
     let rows = nodes.into_iter().map(|node| {
         let measured = |text: String| {
-            if node.has("/Usage") {
+            if node.usage.is_some() {
                 text
             } else {
                 "-".to_owned()
             }
         };
-        let used =
-            |disk: &Value| 1.0 - amount(disk, "/FreeBytes") / amount(disk, "/Bytes").max(1.0);
-        let (status, style) = match (node.text("/Status"), node.text("/Availability")) {
+        let usage = node.usage.clone().unwrap_or_default();
+        let used = |disk: &Disk| 1.0 - disk.free_bytes as f64 / disk.bytes.max(1) as f64;
+        let (status, style) = match (node.status.as_str(), node.availability.as_str()) {
             ("ready", "active") => ("ready", Style::new()),
             ("down", _) => ("down", Style::new().red()),
             ("ready", status) | (status, _) => (status, Style::new().yellow()),
         };
         let cells = [
-            harmless(node.text("/Name")),
+            harmless(&node.name),
             status.to_owned(),
             overview
-                .list("/Tasks")
+                .tasks
                 .iter()
-                .filter(|task| task["NodeID"] == node["ID"])
+                .filter(|task| task.node_id == node.id)
                 .count()
                 .to_string(),
-            measured(percent(amount(node, "/Usage/Processor"))),
-            measured(format!("{:.2}", amount(node, "/Usage/Load"))),
+            measured(percent(usage.processor)),
+            measured(format!("{:.2}", usage.load)),
             measured(format!(
                 "{} / {}",
-                size(amount(node, "/Usage/MemoryUsedBytes")),
-                size(amount(node, "/Usage/MemoryBytes"))
+                size(usage.memory_used_bytes as f64),
+                size(usage.memory_bytes as f64)
             )),
-            measured(percent(
-                node.list("/Usage/Disks")
-                    .iter()
-                    .map(used)
-                    .fold(0.0, f64::max),
-            )),
-            harmless(node.text("/Address")),
+            measured(percent(usage.disks.iter().map(used).fold(0.0, f64::max))),
+            node.address
+                .map(|address| address.to_string())
+                .unwrap_or_default(),
         ];
         Row::new(cells).style(style)
     });
@@ -138,20 +140,18 @@ fn draw_machines(frame: &mut Frame<'_>, overview: &Value, area: Rect) {
 fn draw_tasks(frame: &mut Frame<'_>, state: &State, area: Rect) {
     let tasks = state.tasks();
     let rows = tasks.iter().map(|task| {
-        let show = |pointer: &str, format: fn(f64) -> String| {
-            task.pointer(pointer)
-                .and_then(Value::as_f64)
-                .map_or("-".to_owned(), format)
+        let show = |amount: fn(TaskUsage) -> Option<f64>, format: fn(f64) -> String| {
+            task.usage.and_then(amount).map_or("-".to_owned(), format)
         };
         let cells = [
-            harmless(task.text("/Name")),
+            harmless(&task.name),
             harmless(state.machine_of(task)),
             state_word(task).to_owned(),
-            show("/Usage/Processors", percent),
-            show("/Usage/MemoryBytes", size),
-            show("/Usage/ReceivedPerSecond", size),
-            show("/Usage/SentPerSecond", size),
-            task.number("/Restarts").to_string(),
+            show(|usage| Some(usage.processors), percent),
+            show(|usage| Some(usage.memory_bytes as f64), size),
+            show(|usage| usage.received_per_second, size),
+            show(|usage| usage.sent_per_second, size),
+            task.restarts.to_string(),
         ];
         Row::new(cells).style(match state_word(task) {
             "running" => Style::new(),

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use http_body_util::BodyExt;
-use serde_json::Value;
+use shoal_api_types::objects::Overview;
 use shoal_client::client::AgentClient;
 use tokio::{
     sync::watch,
@@ -18,7 +18,7 @@ const EVENT_BYTES_MAX: usize = 64 << 20;
 /// The last overview.
 #[derive(Clone, Default)]
 pub(super) struct Latest {
-    pub(super) overview: Arc<Value>,
+    pub(super) overview: Arc<Overview>,
     /// Whether the agent has stopped answering since then.
     pub(super) is_outdated: bool,
 }

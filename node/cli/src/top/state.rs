@@ -1,8 +1,7 @@
 //! What `top` shows, and what its keys do.
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::TaskOverview;
 
 use super::{overviews::Latest, pane::Pane};
 use crate::format::natural;
@@ -46,53 +45,48 @@ pub(super) struct State {
     pub(super) notice: Option<String>,
 }
 
-/// A number of the overview, or 0.
-pub(super) fn amount(object: &Value, pointer: &str) -> f64 {
-    object
-        .pointer(pointer)
-        .and_then(Value::as_f64)
-        .unwrap_or(0.0)
-}
-
 impl State {
-    pub(super) fn machine_of(&self, task: &Value) -> &str {
+    pub(super) fn machine_of(&self, task: &TaskOverview) -> &str {
         let node = self
             .latest
             .overview
-            .list("/Nodes")
+            .nodes
             .iter()
-            .find(|node| node["ID"] == task["NodeID"]);
-        node.map_or("", |node| node.text("/Name"))
+            .find(|node| node.id == task.node_id);
+        node.map_or("", |node| node.name.as_str())
     }
 
     /// The tasks that match the filter, sorted.
-    pub(super) fn tasks(&self) -> Vec<&Value> {
+    pub(super) fn tasks(&self) -> Vec<&TaskOverview> {
         let filter = self.filter.to_lowercase();
         let all = self
             .latest
             .overview
-            .list("/Tasks")
+            .tasks
             .iter()
             .map(|task| (task, self.machine_of(task)));
-        let matches = |(task, machine): &(&Value, &str)| {
-            [task.text("/Name"), machine, state_word(task)]
+        let matches = |(task, machine): &(&TaskOverview, &str)| {
+            [task.name.as_str(), machine, state_word(task)]
                 .iter()
                 .any(|text| text.to_lowercase().contains(&filter))
         };
-        let mut tasks: Vec<(&Value, &str)> = all.filter(matches).collect();
-        let key = |task: &Value| match self.sort {
-            Sort::Name | Sort::Machine => 0.0,
-            Sort::Processor => amount(task, "/Usage/Processors"),
-            Sort::Memory => amount(task, "/Usage/MemoryBytes"),
-            Sort::Network => {
-                amount(task, "/Usage/ReceivedPerSecond") + amount(task, "/Usage/SentPerSecond")
+        let mut tasks: Vec<(&TaskOverview, &str)> = all.filter(matches).collect();
+        let key = |task: &TaskOverview| {
+            let usage = task.usage.unwrap_or_default();
+            match self.sort {
+                Sort::Name | Sort::Machine => 0.0,
+                Sort::Processor => usage.processors,
+                Sort::Memory => usage.memory_bytes as f64,
+                Sort::Network => {
+                    usage.received_per_second.unwrap_or(0.0) + usage.sent_per_second.unwrap_or(0.0)
+                }
+                Sort::Restarts => task.restarts as f64,
             }
-            Sort::Restarts => amount(task, "/Restarts"),
         };
         tasks.sort_by(|a, b| {
             key(b.0)
                 .total_cmp(&key(a.0))
-                .then_with(|| natural::compare(a.0.text("/Name"), b.0.text("/Name")))
+                .then_with(|| natural::compare(&a.0.name, &b.0.name))
         });
         if self.sort == Sort::Machine {
             tasks.sort_by(|a, b| natural::compare(a.1, b.1));
@@ -101,10 +95,12 @@ impl State {
     }
 
     /// The row of the chosen task.
-    pub(super) fn row(&self, tasks: &[&Value]) -> usize {
-        let with = |pointer, text: &str| tasks.iter().position(|task| task.text(pointer) == text);
-        with("/ID", &self.chosen.1)
-            .or_else(|| with("/Name", &self.chosen.0))
+    pub(super) fn row(&self, tasks: &[&TaskOverview]) -> usize {
+        let (name, id) = &self.chosen;
+        tasks
+            .iter()
+            .position(|task| task.id == *id)
+            .or_else(|| tasks.iter().position(|task| task.name == *name))
             .unwrap_or(0)
     }
 
@@ -163,30 +159,30 @@ impl State {
             .saturating_add_signed(rows)
             .min(tasks.len().saturating_sub(1));
         if let Some(task) = tasks.get(row) {
-            self.chosen = (task.text("/Name").to_owned(), task.text("/ID").to_owned());
+            self.chosen = (task.name.clone(), task.id.clone());
         }
     }
 
     fn action(&mut self, letter: char) -> Option<Action> {
         let tasks = self.tasks();
         let task = (*tasks.get(self.row(&tasks))?).clone();
-        let (name, service) = (task.text("/Name"), task.text("/ServiceID"));
+        let (name, service) = (task.name.as_str(), task.service_id.as_str());
         let command = |title: &str, words: String| {
             Some(Action::Command(
                 format!("{title} {name}"),
                 words.split(' ').map(str::to_owned).collect(),
             ))
         };
-        match (letter, task.text("/Container")) {
-            ('w', _) => command("Why", format!("why {service}.{}", task.text("/Slot"))),
+        match (letter, task.container.as_deref().unwrap_or_default()) {
+            ('w', _) => command("Why", format!("why {service}.{}", task.slot)),
             // A task that waits for its restart has printed nothing.
-            ('l', _) if task["IsFailing"] == true => command(
+            ('l', _) if task.is_failing => command(
                 "Logs of all replicas like",
                 format!("service logs -f -n 200 {service}"),
             ),
             ('l', _) => command(
                 "Logs of",
-                format!("service logs -f -n 200 --raw {}", task.text("/ID")),
+                format!("service logs -f -n 200 --raw {}", task.id),
             ),
             (_, "") => {
                 self.notice = Some(format!(
@@ -200,9 +196,9 @@ impl State {
 }
 
 /// The state of a task in one word.
-pub(super) fn state_word(task: &Value) -> &str {
-    match task.text("/State") {
-        "ready" | "running" | "starting" if task["IsFailing"] == true => "failing",
+pub(super) fn state_word(task: &TaskOverview) -> &str {
+    match task.state.as_str() {
+        "ready" | "running" | "starting" if task.is_failing => "failing",
         state => state,
     }
 }
@@ -211,14 +207,19 @@ pub(super) fn state_word(task: &Value) -> &str {
 mod tests {
     use serde_json::json;
 
+    use shoal_api_types::objects::Overview;
+    use shoal_samples::typed;
+
     use super::*;
 
     #[test]
     fn keys_sort_filter_and_choose_a_task() {
         let task = |name: &str, memory: u64| json!({"ID": name, "Name": name, "Container": name, "Usage": {"MemoryBytes": memory}});
         let mut state = State::default();
-        state.latest.overview =
-            json!({"Tasks": [task("web.10", 3), task("web.2", 1), task("db.1", 2)]}).into();
+        state.latest.overview = typed::<Overview>(
+            json!({"Tasks": [task("web.10", 3), task("web.2", 1), task("db.1", 2)]}),
+        )
+        .into();
         let mut after = |keys: &str| {
             let action = keys
                 .chars()
@@ -234,7 +235,7 @@ mod tests {
                 })
                 .reduce(|_, last| last);
             (
-                Vec::from_iter(state.tasks().iter().map(|task| task.text("/Name"))).join(" "),
+                Vec::from_iter(state.tasks().iter().map(|task| task.name.as_str())).join(" "),
                 action.flatten(),
             )
         };

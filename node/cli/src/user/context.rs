@@ -2,9 +2,10 @@
 
 use std::{io, path::Path};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use shoal_api_types::certificates;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::Me;
+use shoal_client::error::CliError;
 use shoal_membership::PublicKey;
 use shoal_scheduler::access::PersonKey;
 use tempfile::NamedTempFile;
@@ -21,12 +22,8 @@ pub(super) type Written = (NamedTempFile, String);
 
 impl Context {
     /// `me`: the agent's answer to `/shoal/v1/me`.
-    pub(super) fn make(name: &str, address: Option<String>, me: &Value) -> Result<Self, CliError> {
-        let own = me.text("/Address").parse().ok().zip(
-            me["TlsPort"]
-                .as_u64()
-                .and_then(|port| u16::try_from(port).ok()),
-        );
+    pub(super) fn make(name: &str, address: Option<String>, me: &Me) -> Result<Self, CliError> {
+        let own = me.address.zip(me.tls_port);
         let address = address.or(own.map(|(ip, port)| std::net::SocketAddr::new(ip, port).to_string())).ok_or_else(|| {
             CliError::failed(
                 "this machine does not serve the API by TLS. Start its agent with --api-tls '[::]:2376' (SHOAL_API_TLS), or name \
@@ -35,8 +32,8 @@ impl Context {
         })?;
         let failure = |error| CliError::failed(format!("can't make a certificate: {error}"));
         let keys = me
-            .texts("/NodeKeys")
-            .into_iter()
+            .node_keys
+            .iter()
             .filter_map(|key| hex::decode(key).ok()?.try_into().ok());
         let roots: Result<String, _> = keys
             .map(|key| certificates::root_of(PublicKey::from_bytes(key)))

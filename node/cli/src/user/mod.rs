@@ -6,9 +6,9 @@ use std::{io::Read, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, builder::PossibleValuesParser};
 use jiff::Timestamp;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use serde_json::json;
+use shoal_api_types::objects::{Me, User};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{duration, values::WriteArgs};
 use shoal_scheduler::access::{Grant, Permit, PersonKey, rules_of_role};
 
@@ -95,13 +95,6 @@ pub(crate) struct AddArgs {
     write: WriteArgs,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listed {
-    grant: Grant,
-    created_at: String,
-}
-
 fn port_range(text: &str) -> Result<(u16, u16), String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = first.parse().ok().zip(last.parse().ok());
@@ -125,7 +118,7 @@ async fn add(session: &mut Session, args: AddArgs) -> Result<(), CliError> {
             "--namespace is empty: for the whole cluster, leave the option out",
         ));
     }
-    let (me, known): (Value, Vec<Listed>) = (
+    let (me, known): (Me, Vec<User>) = (
         session.client.get("/shoal/v1/me").await?,
         session.client.get(PATH).await?,
     );
@@ -171,7 +164,12 @@ async fn add(session: &mut Session, args: AddArgs) -> Result<(), CliError> {
         .client
         .post(Target::new(PATH).concern(args.write), Some(&json!(grant)))
         .await?;
-    let (name, address) = (&grant.name, me.text("/Address"));
+    let (name, address) = (
+        &grant.name,
+        me.address
+            .map(|address| address.to_string())
+            .unwrap_or_default(),
+    );
     session.out.line(name)?;
     session.out.note(&match file {
         Some(file) => format!("Give {name} the file {0}, and keep it secret. {name} then types: docker context import {name} {0}", context::keep(file)?),
@@ -197,8 +195,8 @@ fn read_key(file: PathBuf) -> Result<PersonKey, CliError> {
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let (all, now): (Vec<Listed>, _) = (session.client.get(PATH).await?, (session.now)());
-    let rows = all.into_iter().map(|Listed { grant, created_at }| {
+    let (all, now): (Vec<User>, _) = (session.client.get(PATH).await?, (session.now)());
+    let rows = all.into_iter().map(|User { grant, created_at }| {
         let ports = grant.ports.iter().map(|(first, last)| match first == last {
             true => format!("port {first}"),
             false => format!("ports {first}-{last}"),

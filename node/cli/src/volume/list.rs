@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use shoal_api_types::objects::Volume;
 use shoal_api_types::protection::{Protection, VolumeStatus};
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 use shoal_options::size;
 
 use crate::{
@@ -34,7 +34,7 @@ const LAYOUT: Layout = Layout {
 };
 
 pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let volumes: Vec<Value> = session.client.get("/shoal/v1/volumes").await?;
+    let volumes: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     // Older agents lack this route.
     let protection: Protection = session
         .client
@@ -43,23 +43,25 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
         .unwrap_or_default();
     let now = (session.now)();
     let rows = volumes.iter().map(|volume| {
-        let (service, slot) = (volume.text("/Service"), volume.text("/Slot"));
+        let (service, slot) = (volume.service.as_str(), volume.slot());
         let status = protection.volumes.iter().find(|one| {
-            volume["IsLeft"] != true
+            !volume.is_left
                 && one.service == service
-                && volume["Node"] == one.node
+                && volume.node == one.node
                 && one.name == name_of(volume)
         });
         let status = status.cloned().unwrap_or_default();
-        let service = match slot.is_empty() || volume["IsLeft"] == true {
-            _ if volume["UsedBy"].is_array() => volume.texts("/UsedBy").join(","),
+        let service = match slot.is_empty() || volume.is_left {
+            _ if volume.used_by.is_some() => {
+                volume.used_by.as_deref().unwrap_or_default().join(",")
+            }
             true => service.to_owned(),
             false => format!("{service}.{slot}"),
         };
-        let bytes = volume["Bytes"].as_u64();
+        let bytes = volume.bytes;
         row([
             ("Name", name_of(volume)),
-            ("Node", volume.text("/Node").to_owned()),
+            ("Node", volume.node.clone()),
             ("Service", service),
             ("Size", bytes.map_or_else(|| "-".to_owned(), size::show)),
             ("Copies", copies_of(volume, &status, now)),
@@ -73,7 +75,10 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
             ),
             ("Verified", ago(status.verified_at, now)),
             ("State", state_of(volume, &status).to_owned()),
-            ("FirstUsed", human::ago(volume.text("/FirstUsedAt"), now)),
+            (
+                "FirstUsed",
+                human::ago(volume.first_used_at.as_deref().unwrap_or_default(), now),
+            ),
         ])
     });
     args.print(&mut session.out, &LAYOUT, rows.collect())?;
@@ -81,11 +86,14 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
         session.out.note(&harmless(gap))?;
     }
     let aside = volumes.iter().flat_map(|volume| {
-        let snapshots = volume.list("/Copies/SetAside").iter();
+        let snapshots = volume.copies.iter().flat_map(|copies| &copies.set_aside);
         snapshots.map(|one| {
             (
-                one.text("/ID"),
-                (one.text("/Node"), volume.text("/Service")),
+                one.id.as_str(),
+                (
+                    one.node.as_deref().unwrap_or_default(),
+                    volume.service.as_str(),
+                ),
             )
         })
     });
@@ -100,46 +108,59 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
 }
 
 /// The machines with copies, each with the age of its copy.
-fn copies_of(volume: &Value, status: &VolumeStatus, now: jiff::Timestamp) -> String {
+fn copies_of(volume: &Volume, status: &VolumeStatus, now: jiff::Timestamp) -> String {
     let copies = volume
-        .list("/Copies/Kept")
+        .copies
         .iter()
+        .flat_map(|copies| &copies.kept)
         .filter(|_| {
             !name_of(volume).ends_with(shoal_scheduler::spec::Folder::FIXED)
                 || !status.name.is_empty()
         })
         .map(|copy| {
-            let age = human::ago(copy.text("/TakenAt"), now).to_lowercase();
-            let state = match status.copies.iter().find(|one| copy["Node"] == one.node) {
+            let age = human::ago(&copy.taken_at, now).to_lowercase();
+            let state = match status
+                .copies
+                .iter()
+                .find(|one| copy.node.as_ref() == Some(&one.node))
+            {
                 Some(one) if one.is_damaged => "damaged",
                 Some(one) if one.is_down => "down",
                 None if !status.name.is_empty() => "no longer updated",
                 Some(_) if status.is_unchanged => "up to date",
                 _ => age.trim_end_matches(" ago"),
             };
-            format!("{} ({state})", copy.text("/Node"))
+            format!("{} ({state})", copy.node.as_deref().unwrap_or_default())
         });
     Some(copies.collect::<Vec<_>>().join(", "))
         .filter(|all| !all.is_empty())
         .unwrap_or("-".to_owned())
 }
 
-fn state_of<'a>(volume: &'a Value, status: &'a VolumeStatus) -> &'a str {
-    let is = |field: &str| volume[field] == true;
-    match (is("IsLeft"), is("IsDown")) {
-        (true, _) if is("IsPartial") => "partial copy",
-        (true, _) if is("IsCopy") => "outdated copy",
+fn state_of<'a>(volume: &'a Volume, status: &'a VolumeStatus) -> &'a str {
+    let moving = volume.current_move.as_ref().map(|one| &one.message);
+    let copying = volume
+        .copies
+        .as_ref()
+        .and_then(|copies| copies.troubles.first());
+    let usual = if volume.used_by.is_some() {
+        "shared"
+    } else {
+        "in use"
+    };
+    match (volume.is_left, volume.is_down) {
+        (true, _) if volume.is_partial => "partial copy",
+        (true, _) if volume.is_copy => "outdated copy",
         (true, false) => "left behind",
         (true, true) => "left behind, node is down",
         (false, true) => "node is down",
-        (false, false) if is("IsMissing") => {
+        (false, false) if volume.is_missing == Some(true) => {
             "missing: mount its disk, or restore a copy or a backup"
         }
-        (false, false) if volume.has("/Move") => volume.text("/Move/Message"),
-        (false, false) if status.trouble.is_some() => status.trouble.as_deref().unwrap_or_default(),
-        (false, false) if volume.has("/Copies/Troubles/0") => volume.text("/Copies/Troubles/0"),
-        (false, false) if volume["UsedBy"].is_array() => "shared",
-        (false, false) => "in use",
+        (false, false) => moving
+            .or(status.trouble.as_ref())
+            .or(copying)
+            .map_or(usual, String::as_str),
     }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields, query::Target};
+use shoal_api_types::objects::{MoveEstimate, Node, Service, SlotData};
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::{size, values::WriteArgs};
 use tokio::time::Instant;
 
@@ -74,7 +74,7 @@ pub(super) async fn run(session: &mut Session, args: &MoveArgs) -> Result<(), Cl
         .target(PATH)
         .with("node", node)
         .maybe("rate", args.limit);
-    let to: Value = session
+    let to: Node = session
         .client
         .get(Target::new("/nodes").segment(node))
         .await?;
@@ -87,6 +87,7 @@ pub(super) async fn run(session: &mut Session, args: &MoveArgs) -> Result<(), Cl
     if args.detach {
         return Ok(());
     }
+    let order = answer.id()?;
     let on_interrupt = format!(
         "The move goes on. To see its progress: shoal volume ls. To cancel it: shoal volume move --cancel {} {}",
         args.service, args.slot
@@ -94,18 +95,18 @@ pub(super) async fn run(session: &mut Session, args: &MoveArgs) -> Result<(), Cl
     tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => return Err(CliError::Interrupted(on_interrupt)),
-        moved = follow(session, args, answer.body.text("/ID"), to.text("/ID")) => moved?,
+        moved = follow(session, args, &order, &to.id) => moved?,
     }
-    let to = harmless(to.text("/Description/Hostname"));
+    let to = harmless(&to.description.hostname);
     session
         .out
         .note(&format!("the data of {name} is on {to} now"))?;
-    let service: Value = session
+    let service: Service = session
         .client
         .get(Target::new("/services").segment(&args.service))
         .await?;
     let wait = Wait {
-        services: vec![service.text("/ID").to_owned()],
+        services: vec![service.id.clone()],
         earlier: EarlierUpdates::of(&[service]),
         settle: Duration::ZERO,
         limit: START_TIME_MAX,
@@ -129,12 +130,13 @@ async fn follow(
     let started = Instant::now();
     let (mut shown, mut seen_at) = (String::new(), started);
     loop {
-        let data: Value = session.client.get(args.target(PATH)).await?;
-        let message = harmless(data.text("/Move/Message"));
-        let is_own = data.number("/Move/Order").to_string() == order;
-        let end = match (data.text("/NodeID") == to, is_own) {
+        let data: SlotData = session.client.get(args.target(PATH)).await?;
+        let current = data.current_move.unwrap_or_default();
+        let message = harmless(&current.message);
+        let is_own = current.order.to_string() == order;
+        let end = match (data.node_id.as_deref() == Some(to), is_own) {
             (true, _) => Some(Ok(())),
-            (_, true) if data["Move"]["HasFailed"] == true => Some(Err(message.clone())),
+            (_, true) if current.has_failed => Some(Err(message.clone())),
             (_, false) if seen_at.elapsed() > NEWS_TIME_MAX => {
                 Some(Err("the move was cancelled".to_owned()))
             }
@@ -165,14 +167,14 @@ async fn follow(
 
 async fn plan(session: &mut Session, args: &MoveArgs, node: &str) -> Result<(), CliError> {
     let target = args.target(&format!("{PATH}/plan")).with("node", node);
-    let plan: Value = session.client.get(target).await?;
-    let (bytes, measured) = (plan.number("/Bytes"), plan.number("/Rate").max(1));
+    let plan: MoveEstimate = session.client.get(target).await?;
+    let (bytes, measured) = (plan.bytes, plan.rate.max(1));
     let rate = args
         .limit
         .filter(|limit| *limit > 0)
         .map_or(measured, |limit| limit.min(measured));
     let time = human::span(i64::try_from(bytes.div_ceil(rate)).unwrap_or(i64::MAX)).to_lowercase();
-    let (volumes, from) = (plan.texts("/Volumes").join(", "), plan.text("/From"));
+    let (volumes, from) = (plan.volumes.join(", "), plan.from.as_str());
     let (name, bytes, rate) = (
         format!("{}.{}", args.service, args.slot),
         size::show(bytes),
@@ -187,7 +189,7 @@ async fn plan(session: &mut Session, args: &MoveArgs, node: &str) -> Result<(), 
     session
         .out
         .line("The task runs meanwhile, and stops only while its last changes are copied.")?;
-    for warning in plan.texts("/Warnings") {
+    for warning in &plan.warnings {
         session
             .out
             .note(&format!("warning: {}", harmless(warning)))?;

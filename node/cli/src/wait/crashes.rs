@@ -83,6 +83,8 @@ impl Crashes {
 mod tests {
     use serde_json::{Value, json};
 
+    use shoal_samples::typed;
+
     use super::*;
     use crate::wait::EarlierUpdates;
 
@@ -98,7 +100,12 @@ mod tests {
             (0..failures).map(task).collect(),
         );
         let ids: Vec<String> = names.iter().map(ToString::to_string).collect();
-        Snapshot::of(&ids, &services, &tasks, &EarlierUpdates::default())
+        Snapshot::of(
+            &ids,
+            &typed::<Vec<_>>(&services),
+            &typed::<Vec<_>>(&tasks),
+            &EarlierUpdates::default(),
+        )
     }
 
     #[test]

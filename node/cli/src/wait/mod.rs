@@ -15,7 +15,7 @@ mod unanswered_sites;
 
 use std::time::Duration;
 
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_client::error::CliError;
 use tokio::time::Instant;
 
 use self::{crashes::Crashes, screen::Screen, snapshot::Snapshot};
@@ -122,9 +122,9 @@ async fn explain_crashes(
 ) -> Result<(), CliError> {
     let services: Vec<&str> = wait.services.iter().map(String::as_str).collect();
     for failure in failures::fetch(session, &services, None).await {
-        let is_new = failure.number("/SecondsAgo") <= crashes.age().as_secs();
-        if is_new || (failure["IsFailing"] == true && failure.has("/ExitCode")) {
-            let cause = format!("{} {}", failure.text("/ServiceID"), failure.text("/Reason"));
+        let is_new = failure.seconds_ago <= crashes.age().as_secs();
+        if is_new || (failure.is_failing && failure.exit_code.is_some()) {
+            let cause = format!("{} {}", failure.service_id, failure.reason);
             screen.explain(&mut session.out, cause, &failures::text(&failure))?;
         }
     }
@@ -181,6 +181,8 @@ fn given_up(what: &str, snapshot: &Snapshot) -> String {
 mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
 
     fn pending(reason: &str) -> Snapshot {
@@ -190,8 +192,8 @@ mod tests {
                           "Status": {"State": "pending", "Err": reason}});
         Snapshot::of(
             &["s1".into()],
-            &[service],
-            &[task],
+            &[typed(service)],
+            &[typed(task)],
             &EarlierUpdates::default(),
         )
     }

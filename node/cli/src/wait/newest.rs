@@ -2,8 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use serde_json::Value;
-use shoal_client::json_fields::JsonFields;
+use shoal_api_types::objects::Task;
 
 use crate::{format::words::harmless, tasks::recency};
 
@@ -14,13 +13,13 @@ use crate::{format::words::harmless, tasks::recency};
 /// whose newest task was stopped are left out, too. That happens during a rollback: the list contains only tasks with
 /// the old spec, and an update has stopped these. The slot runs the new spec until the rollback reaches it.
 pub(super) fn newest_tasks<'a>(
-    tasks: impl Iterator<Item = &'a Value>,
+    tasks: impl Iterator<Item = &'a Task>,
     slots: Option<u64>,
-) -> BTreeMap<String, &'a Value> {
-    let mut newest: BTreeMap<String, &Value> = BTreeMap::new();
+) -> BTreeMap<String, &'a Task> {
+    let mut newest: BTreeMap<String, &Task> = BTreeMap::new();
     for task in tasks {
-        let slot = match task.number("/Slot") {
-            0 => task.text("/NodeID").to_owned(),
+        let slot = match task.slot.unwrap_or(0) {
+            0 => task.node_id.clone(),
             number if slots.is_some_and(|slots| number > slots) => continue,
             number => number.to_string(),
         };
@@ -29,7 +28,7 @@ pub(super) fn newest_tasks<'a>(
             *entry = task;
         }
     }
-    newest.retain(|_, task| task.text("/Status/State") != "shutdown");
+    newest.retain(|_, task| task.status.state != "shutdown");
     newest
 }
 
@@ -47,23 +46,19 @@ pub(super) struct Crashed {
 
 impl Crashed {
     /// `None`: the task has not ended by itself.
-    pub(super) fn of(task: &Value, service: &str) -> Option<Self> {
-        let second = |pointer| {
-            task.text(pointer)
-                .parse()
-                .map_or(0, jiff::Timestamp::as_second)
-        };
-        let seconds = second("/Status/Timestamp") - second("/CreatedAt");
+    pub(super) fn of(task: &Task, service: &str) -> Option<Self> {
+        let second = |at: &str| at.parse().map_or(0, jiff::Timestamp::as_second);
+        let seconds = second(&task.status.timestamp) - second(&task.created_at);
         matches!(
-            task.text("/Status/State"),
+            task.status.state.as_str(),
             "failed" | "complete" | "rejected"
         )
         .then(|| Self {
-            is_refused: task.text("/Status/State") == "rejected",
-            error: harmless(task.text("/Status/Err")),
-            id: task.text("/ID").to_owned(),
-            slot: match task.number("/Slot") {
-                0 => format!("{service}.{}", task.text("/NodeID")),
+            is_refused: task.status.state == "rejected",
+            error: harmless(&task.status.err),
+            id: task.id.clone(),
+            slot: match task.slot.unwrap_or(0) {
+                0 => format!("{service}.{}", task.node_id),
                 number => format!("{service}.{number}"),
             },
             life: Duration::from_secs(seconds.try_into().unwrap_or(0)),
@@ -74,6 +69,8 @@ impl Crashed {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+
+    use shoal_samples::typed;
 
     use super::*;
 
@@ -87,8 +84,11 @@ mod tests {
             task(3, "failed"),
             task(4, "running"),
         ];
-        let slots =
-            |number| -> Vec<String> { newest_tasks(tasks.iter(), number).into_keys().collect() };
+        let slots = |number| -> Vec<String> {
+            newest_tasks(typed::<Vec<_>>(&tasks).iter(), number)
+                .into_keys()
+                .collect()
+        };
         assert_eq!(slots(Some(3)), ["1", "3"]);
         assert_eq!(slots(None), ["1", "3", "4"]);
     }

@@ -173,6 +173,8 @@ fn state(service: &ServiceSnapshot) -> String {
 mod tests {
     use serde_json::json;
 
+    use shoal_samples::typed;
+
     use super::*;
     use crate::{tests::fake::Shared, wait::EarlierUpdates};
 
@@ -182,7 +184,12 @@ mod tests {
         let mut out = Output::to(Box::new(Shared::default()), Box::new(notes.clone()));
         out.redraws = true;
         let service = json!({"ID": "s1", "Spec": {"Name": "web"}});
-        let snapshot = Snapshot::of(&["s1".into()], &[service], &[], &EarlierUpdates::default());
+        let snapshot = Snapshot::of(
+            &["s1".into()],
+            &[typed(service)],
+            &[],
+            &EarlierUpdates::default(),
+        );
         Screen::new(false).show(&mut out, &snapshot).unwrap();
         let text = notes.text();
         assert!(text.starts_with("\x1b[?7l"), "{text:?}");
@@ -198,7 +205,12 @@ mod tests {
                              "Spec": {"Name": "web", "Mode": {"Replicated": {"Replicas": 2}}}});
         let stopped = json!({"ServiceID": "s1", "Slot": 2, "Status": {"State": "shutdown"}});
         let earlier = EarlierUpdates::default();
-        let snapshot = Snapshot::of(&["s1".into()], &[service], &[stopped], &earlier);
+        let snapshot = Snapshot::of(
+            &["s1".into()],
+            &[typed(service)],
+            &[typed(stopped)],
+            &earlier,
+        );
         Screen::new(false).show(&mut out, &snapshot).unwrap();
         assert_eq!(notes.text(), "web: 0/2 up to date, rollback started\n");
     }

@@ -1,10 +1,9 @@
 //! A snapshot of services and their tasks.
 
-use serde_json::Value;
+use shoal_api_types::objects::{Service, Task};
 use shoal_client::{
     client::AgentClient,
     error::CliError,
-    json_fields::JsonFields,
     query::{Filters, Target},
 };
 
@@ -53,7 +52,10 @@ pub(super) struct Slot {
 }
 
 /// Asks the agent for these services.
-pub(super) async fn services(client: &AgentClient, ids: &[String]) -> Result<Vec<Value>, CliError> {
+pub(super) async fn services(
+    client: &AgentClient,
+    ids: &[String],
+) -> Result<Vec<Service>, CliError> {
     let mut filters = Filters::default();
     for id in ids {
         filters.add("id", id);
@@ -74,7 +76,7 @@ pub(super) async fn take(
         by_service.add("service", id);
     }
     let target = Target::new("/tasks").filtered(&by_service);
-    let tasks: Vec<Value> = client.get(&target).await?;
+    let tasks: Vec<Task> = client.get(&target).await?;
     Ok(Snapshot::of(ids, &services, &tasks, earlier))
 }
 
@@ -82,17 +84,17 @@ impl Snapshot {
     /// Makes a snapshot from the agent's answers.
     pub(super) fn of(
         ids: &[String],
-        services: &[Value],
-        tasks: &[Value],
+        services: &[Service],
+        tasks: &[Task],
         earlier: &EarlierUpdates,
     ) -> Self {
         let mut snapshots: Vec<_> = services
             .iter()
-            .filter(|service| ids.iter().any(|id| id == service.text("/ID")))
+            .filter(|service| ids.iter().any(|id| id == service.id.as_str()))
             .map(|service| ServiceSnapshot::of(service, tasks, earlier.have(service)))
             .collect();
         snapshots.sort_by(|a, b| a.name.cmp(&b.name));
-        let is_there = |id: &&String| services.iter().any(|s| s.text("/ID") == id.as_str());
+        let is_there = |id: &&String| services.iter().any(|s| s.id == id.as_str());
         Self {
             services: snapshots,
             gone: ids.iter().filter(|id| !is_there(id)).cloned().collect(),
@@ -180,36 +182,39 @@ impl Slot {
 }
 
 impl ServiceSnapshot {
-    fn of(service: &Value, tasks: &[Value], is_earlier: bool) -> Self {
-        let id = service.text("/ID");
-        let name = service.text("/Spec/Name").to_owned();
-        let mode = |kind: &str| service.has(&format!("/Spec/Mode/{kind}"));
-        let is_job = mode("ReplicatedJob") || mode("GlobalJob");
-        let number = |path: &str| service.pointer(path).and_then(Value::as_u64).unwrap_or(1);
+    fn of(service: &Service, tasks: &[Task], is_earlier: bool) -> Self {
+        let id = service.id.as_str();
+        let name = service.spec.name.clone();
+        let mode = &service.spec.mode;
+        let is_job = mode.is_job();
+        let status = service.service_status.clone().unwrap_or_default();
         // The list of tasks is not enough for this: nodes forget old runs.
-        let completed = service.number("/ServiceStatus/CompletedTasks");
-        let desired = service.number("/ServiceStatus/DesiredTasks");
+        let completed = status.completed_tasks;
+        let desired = status.desired_tasks;
         // Such a job runs later.
-        let is_scheduled = service.has("/Spec/Labels/shoal.schedule");
+        let is_scheduled = service.spec.labels.contains_key("shoal.schedule");
         let wanted = match () {
             () if is_scheduled => 0,
-            () if mode("Replicated") => number("/Spec/Mode/Replicated/Replicas"),
-            () if mode("ReplicatedJob") => number("/Spec/Mode/ReplicatedJob/TotalCompletions"),
+            () if mode.replicated.is_some() => mode.slots(),
+            () if mode.replicated_job.is_some() => mode
+                .replicated_job
+                .and_then(|job| job.total_completions)
+                .unwrap_or(1),
             // As on Swarm, the completed runs of a global job are not among its desired tasks.
             () if is_job => completed.saturating_add(desired),
             () => desired,
         };
         let tasks = tasks
             .iter()
-            .filter(|task| task.text("/ServiceID") == id && !is_scheduled);
+            .filter(|task| task.service_id == id && !is_scheduled);
         let crashed = tasks
             .clone()
             .filter(|_| !is_job)
             .filter_map(|task| Crashed::of(task, &name))
             .collect();
-        let newest = newest_tasks(tasks, mode("Replicated").then_some(wanted));
+        let newest = newest_tasks(tasks, mode.replicated.is_some().then_some(wanted));
         let good = if is_job { "complete" } else { "running" };
-        let is_good = |task: &Value| task.text("/Status/State") == good;
+        let is_good = |task: &Task| task.status.state == good;
         let running = match is_job {
             true if is_scheduled => 0,
             true => completed,
@@ -220,18 +225,18 @@ impl ServiceSnapshot {
             .filter(|(_, task)| !is_good(task))
             .map(|(slot, task)| Slot {
                 name: format!("{name}.{slot}"),
-                state: task.text("/Status/State").to_owned(),
-                reason: harmless(task.text("/Status/Err")),
-                message: harmless(task.text("/Status/Message")),
-                has_container: !task.text("/Status/ContainerStatus/ContainerID").is_empty(),
+                state: task.status.state.clone(),
+                reason: harmless(&task.status.err),
+                message: harmless(&task.status.message),
+                has_container: !task.container_id().is_empty(),
             });
         Self {
             waiting: waiting.collect(),
             crashed,
             running,
             wanted,
-            update: service.text("/UpdateStatus/State").to_owned(),
-            update_message: service.text("/UpdateStatus/Message").to_owned(),
+            update: service.update_status.state.clone(),
+            update_message: service.update_status.message.clone(),
             is_earlier,
             is_job,
             is_scheduled,

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-use shoal_client::{error::CliError, json_fields::JsonFields};
+use shoal_api_types::objects::Service;
+use shoal_client::error::CliError;
 use tokio::time::{Instant, sleep};
 
 use crate::{closed_ports::has_sites, format::words::harmless, session::Session};
@@ -15,10 +15,10 @@ const LISTEN_TIME_MAX: Duration = Duration::from_secs(10);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Waits for a while until the tasks of all websites listen, and names the websites that still don't answer.
-pub(super) async fn print(session: &mut Session, services: &[Value]) -> Result<(), CliError> {
+pub(super) async fn print(session: &mut Session, services: &[Service]) -> Result<(), CliError> {
     let give_up = Instant::now() + LISTEN_TIME_MAX;
     for service in services.iter().filter(|service| has_sites(service)) {
-        let path = format!("/shoal/v1/sites/{}", service.text("/ID"));
+        let path = format!("/shoal/v1/sites/{}", service.id);
         let troubles = loop {
             // `None`: the service was removed in the meantime.
             let troubles: Option<Vec<String>> = session.client.find(&path).await?;
@@ -29,7 +29,7 @@ pub(super) async fn print(session: &mut Session, services: &[Value]) -> Result<(
             sleep(ASK_EVERY).await;
         };
         for trouble in troubles {
-            let line = format!("{}: {trouble}", service.text("/Spec/Name"));
+            let line = format!("{}: {trouble}", service.spec.name);
             session.out.note(&harmless(&line))?;
         }
     }

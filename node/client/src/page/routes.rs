@@ -12,6 +12,7 @@ use axum::{
     routing::{get, post},
 };
 use futures_util::StreamExt;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use shoal_host::http_server::{Pace, Trust, paced};
 use tokio::time::timeout;
@@ -23,7 +24,6 @@ use super::{
     guard::{AllowedHosts, guard},
     site::{Refusal, Site},
 };
-use crate::json_fields::JsonFields;
 
 /// Limits for the body of a request that has no session.
 const SIGN_IN_BYTES_MAX: usize = 1_024;
@@ -33,6 +33,18 @@ const SIGN_IN_TIME_MAX: Duration = Duration::from_secs(10);
 const STRANGERS_PAUSE: Duration = Duration::from_millis(5);
 
 type Shared = State<Arc<Site>>;
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct SignIn {
+    code: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct NewTerminal {
+    container: String,
+}
 
 pub(super) fn all(site: Arc<Site>, names: AllowedHosts) -> Router {
     let api = Router::new()
@@ -100,10 +112,10 @@ async fn sign_in(State(site): Shared, body: Body) -> Result<Json<Value>, Refusal
         axum::body::to_bytes(body, SIGN_IN_BYTES_MAX),
     )
     .await;
-    let request: Value =
+    let request: SignIn =
         serde_json::from_slice(&bytes.ok().and_then(Result::ok).unwrap_or_default())
             .unwrap_or_default();
-    let token = site.sessions.sign_in(request.text("/Code"));
+    let token = site.sessions.sign_in(&request.code);
     let token = token.ok_or_else(|| {
         Refusal(
             StatusCode::UNAUTHORIZED,
@@ -167,12 +179,12 @@ async fn act(
 
 async fn open_terminal(
     State(site): Shared,
-    Json(request): Json<Value>,
+    Json(request): Json<NewTerminal>,
 ) -> Result<Response, Refusal> {
     // If the page goes away meanwhile, the shell must still be found and ended.
     let opening = tokio::spawn(async move {
         site.terminals
-            .open(site.client.clone(), request.text("/Container"))
+            .open(site.client.clone(), &request.container)
             .await
     });
     let (id, output) = opening.await??;

@@ -14,6 +14,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use nix::unistd::Pid;
+use shoal_api_types::objects::Disk;
 use shoal_runtime::Process;
 use shoal_scheduler::view::{ClusterView, NodeStatus, NodeView};
 use tokio::{sync::oneshot, time::timeout};
@@ -22,7 +23,7 @@ use self::text::{Text, labels};
 use super::overview_object::status_word;
 use crate::{
     backend::handle::{Handle, Question},
-    monitor::usage::{Disk, Usage, Used},
+    monitor::usage::{Usage, Used},
 };
 
 /// The maximum number of nodes with series of their own. Those that are not ready come first.

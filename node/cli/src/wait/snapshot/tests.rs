@@ -1,6 +1,8 @@
 //! Tests of snapshots of services.
 
-use serde_json::json;
+use serde_json::{Value, json};
+
+use shoal_samples::typed;
 
 use super::*;
 
@@ -16,7 +18,12 @@ fn task(slot: u64, created: u64, desired: &str, state: &str, error: &str) -> Val
 }
 
 fn of(ids: &[String], services: &[Value], tasks: &[Value]) -> Snapshot {
-    Snapshot::of(ids, services, tasks, &EarlierUpdates::default())
+    Snapshot::of(
+        ids,
+        &typed::<Vec<_>>(services),
+        &typed::<Vec<_>>(tasks),
+        &EarlierUpdates::default(),
+    )
 }
 
 fn snapshot(update: Value, tasks: &[Value]) -> Snapshot {
@@ -77,11 +84,17 @@ fn an_earlier_rollback_does_not_fail_the_command() {
                    "UpdateStatus": {"State": state, "StartedAt": format!("2026-11-22T10:00:0{started}Z")}})
     };
     let failure = |before: Value, now: Value, b: &str, running: &[&str]| {
-        let earlier = EarlierUpdates::of([&before]);
+        let earlier = EarlierUpdates::of([&typed(&before)]);
         let task = |id: &&str| json!({"ServiceID": id, "Slot": 1, "Status": {"State": "running"}});
         let tasks: Vec<Value> = running.iter().map(task).collect();
         let services = [now, service("b", b, 2)];
-        Snapshot::of(&["a".into(), "b".into()], &services, &tasks, &earlier).failure(false)
+        Snapshot::of(
+            &["a".into(), "b".into()],
+            &typed::<Vec<_>>(&services),
+            &typed::<Vec<_>>(&tasks),
+            &earlier,
+        )
+        .failure(false)
     };
     let back = |started| service("a", "rollback_completed", started);
     assert_eq!(failure(back(1), back(1), "updating", &["a", "b"]), None);

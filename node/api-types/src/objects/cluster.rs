@@ -1,0 +1,122 @@
+//! The cluster as a whole: its tokens, voters, people and past orders.
+
+use std::net::IpAddr;
+
+use shoal_scheduler::access::{Consumption, Grant, Quota};
+
+objects! {
+    /// The part of an answer that any request may get.
+    pub struct Warnings {
+        warnings: Vec<String>,
+    }
+
+    pub struct ClusterSummary {
+        #[serde(rename = "ID")]
+        id: String,
+        created_at: String,
+        #[serde(rename = "NodeID")]
+        node_id: String,
+        desired_root: String,
+        nodes: usize,
+        nodes_ready: usize,
+        nodes_down: usize,
+        services: usize,
+        tasks: usize,
+        pending: usize,
+        apart: Vec<PairApart>,
+        is_locked: bool,
+        warnings: Vec<String>,
+    }
+
+    /// Two nodes that can't reach each other.
+    pub struct PairApart {
+        nodes: Vec<String>,
+        /// The nodes that relay between them.
+        by: Vec<String>,
+        text: String,
+    }
+
+    pub struct Token {
+        #[serde(rename = "ID")]
+        id: String,
+        created_at: String,
+        expires_at: Option<String>,
+        /// None: any number.
+        uses: Option<u32>,
+        used: u32,
+        standing: bool,
+    }
+
+    pub struct NewToken {
+        token: String,
+        #[serde(rename = "ID")]
+        id: Option<String>,
+        warnings: Vec<String>,
+    }
+
+    /// A change of a removed node that waits for a decision.
+    pub struct HeldChange {
+        #[serde(rename = "ID")]
+        id: String,
+        #[serde(rename = "NodeID")]
+        node_id: String,
+        kind: String,
+        name: String,
+        removed: bool,
+        written_at: String,
+    }
+
+    pub struct Settled {
+        /// The number of changes.
+        settled: String,
+        warnings: Vec<String>,
+    }
+
+    pub struct Voters {
+        voters: Vec<Voter>,
+        lease_milliseconds: u64,
+        enough: bool,
+        settled: bool,
+    }
+
+    pub struct Voter {
+        #[serde(rename = "ID")]
+        id: String,
+        hostname: String,
+        can_vote: bool,
+    }
+
+    /// Who asks, and which node answers.
+    pub struct Me {
+        node_keys: Vec<String>,
+        address: Option<IpAddr>,
+        grant: Option<Grant>,
+        cluster: String,
+        node: String,
+        is_locked: bool,
+        tls_port: Option<u16>,
+    }
+
+    pub struct User {
+        grant: Grant,
+        created_at: String,
+    }
+
+    pub struct NamespaceQuota {
+        namespace: String,
+        quota: Quota,
+        used: Consumption,
+    }
+
+    pub struct AuditEntry {
+        time: String,
+        /// None: through a machine's socket.
+        person: Option<String>,
+        node: String,
+        #[serde(rename = "NodeID")]
+        node_id: String,
+        action: String,
+        kind: String,
+        name: String,
+    }
+}
