@@ -60,10 +60,10 @@ fn only_the_token_is_printed_to_stdout() {
 
 #[test]
 fn traffic_is_shown_as_a_table_with_a_row_for_each_service() {
-    let traffic = br#"[{"ServiceID":"s1","Name":"db","Connections":0,"ConnectionsMax":2048,"ConnectionsTotal":0,"Flows":0,
+    let traffic = br#"[{"ServiceID":"0000000000000000000000001","Name":"db","Connections":0,"ConnectionsMax":2048,"ConnectionsTotal":0,"Flows":0,
             "FlowsTotal":0,"Served":0,"NoTask":0,"Full":0,"PassedOver":0,"Around":0,"PacketsDropped":0,"BytesToTasks":0,
             "BytesFromTasks":0},
-        {"ServiceID":"s2","Name":"web","Connections":3,"ConnectionsMax":2048,"ConnectionsTotal":1000,"Flows":1,"FlowsTotal":12,
+        {"ServiceID":"0000000000000000000000002","Name":"web","Connections":3,"ConnectionsMax":2048,"ConnectionsTotal":1000,"Flows":1,"FlowsTotal":12,
             "Served":40,"NoTask":1,"Full":2,"PassedOver":5,"Around":6,"PacketsDropped":7,"BytesToTasks":2048,
             "BytesFromTasks":1073741824}]"#;
     let fake = Fake::start(vec![("GET", "/shoal/v1/traffic", 200, traffic.to_vec())]);
@@ -86,9 +86,9 @@ fn traffic_is_shown_as_a_table_with_a_row_for_each_service() {
 
 #[test]
 fn why_shows_the_owner_the_next_node_and_all_verdicts() {
-    let body = br#"{"Service":"web","Slot":2,"Owner":{"ID":"n1","Hostname":"pi1"},
+    let body = br#"{"Service":"web","Slot":"2","Owner":{"ID":"n1","Hostname":"pi1"},
         "Next":{"ID":"n2","Hostname":"pi2"},"Summary":["pi1 owns web.2","2 nodes qualify"],
-        "Nodes":[{"Hostname":"pi1","ID":"n1","Rank":1,"Score":-0.4,"Verdict":"owner"},
+        "Nodes":[{"Hostname":"pi1","ID":"n1","Rank":1,"Score":4,"Verdict":"owner"},
                  {"Hostname":"pi3","ID":"n3","Rank":null,"Score":null,"Verdict":"drained"}]}"#;
     let fake = Fake::start(vec![("GET", "/shoal/v1/why/web/2", 200, body.to_vec())]);
     insta::assert_snapshot!(fake.run(&["why", "web.2"]).stdout, @r"
