@@ -23,15 +23,18 @@ pub(crate) enum Class {
     Control,
     /// Streams and packets of users' traffic, and logs.
     Data,
+    /// IP packets between containers. QUIC has one queue of datagrams for a connection, and sends it before all streams.
+    Tunnel,
 }
 
 impl Class {
-    pub(crate) const ALL: [Self; 2] = [Self::Control, Self::Data];
+    pub(crate) const ALL: [Self; 3] = [Self::Control, Self::Data, Self::Tunnel];
 
     fn name(self, cluster: &ClusterId) -> Vec<u8> {
         let class = match self {
             Self::Control => "control",
             Self::Data => "data",
+            Self::Tunnel => "tunnel",
         };
         format!("shoal/{PROTOCOL_MAJOR}/{cluster}/{class}").into_bytes()
     }
@@ -63,6 +66,7 @@ pub(crate) fn accepted(cluster: &ClusterId) -> Vec<Vec<u8>> {
     vec![
         Class::Control.name(cluster),
         Class::Data.name(cluster),
+        Class::Tunnel.name(cluster),
         JOIN.to_vec(),
         ANY_CLUSTER.to_vec(),
         ANY_MAJOR.to_vec(),

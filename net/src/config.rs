@@ -54,7 +54,7 @@ pub const MAX_PACKET: usize = 65_535 + 256;
 /// The maximum number of streams that wait for the agent.
 pub(crate) const STREAMS_QUEUED: usize = 256;
 /// The maximum number of packets of users' traffic that wait for the agent. Further packets are dropped.
-pub(crate) const PACKETS_QUEUED: usize = 1_024;
+pub(crate) const PACKETS_QUEUED: usize = 2_048;
 /// The maximum total size of the waiting packets that are too large for a datagram, in KiB.
 pub(crate) const PACKETS_KIB: u32 = 4 << 10;
 /// The maximum number of packets that a peer may send at the same time, if they are too large for a datagram.
@@ -97,8 +97,7 @@ pub struct EndpointConfig {
     /// The maximum number of events that wait for the agent. When the inbox is full, datagrams are dropped, and all
     /// other events wait.
     pub inbox: usize,
-    /// The maximum number of streams that a peer may have open to this node on a data connection. Each slot costs some
-    /// 100 bytes once the peer has such a connection.
+    /// The maximum number of streams that a peer may have open to this node on a data connection.
     pub data_streams: u32,
 }
 
@@ -116,7 +115,7 @@ impl EndpointConfig {
             handshake_timeout: Duration::from_secs(5),
             join_grace: Duration::from_secs(20),
             inbox: 1024,
-            data_streams: 1024,
+            data_streams: 1 << 20,
         }
     }
 

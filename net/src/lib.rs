@@ -18,18 +18,20 @@
 //!    on.
 //! 2. The answer is usually a virtual address. The tasks of `db` have addresses of their own, which other names lead to.
 //!    Usually, all of these are the same on all machines ([`virtual_addresses`]).
-//! 3. The container connects to this address. Routes and nftables rules (`packet_filter`) redirect connections on all
-//!    ports to one listener of the [`balancer`], which asks the kernel for the original address. Without nftables, only
-//!    known ports have a listener. Only connections between containers of one machine don't pass the balancer.
-//! 4. `backends` chooses the task with the fewest connections from this node. If several have the same number, it
-//!    prefers one on this node. Tasks that failed recently are tried later. The balancer connects to the chosen task,
-//!    or asks the task's node to connect. That node checks the request itself: a container reaches only tasks on its
-//!    network, and a client from outside reaches only ports that the service publishes.
-//! 5. That node connects from the client's own address if it can. `copying` copies the bytes. If the two nodes can't reach
-//!    each other, a third one relays the connection.
+//! 3. The container connects to this address. nftables replaces it by the address of a task (`packet_filter`).
+//! 4. If the task runs on another machine, the kernel routes the packets into the [`tunnel`]. The other agent checks their
+//!    addresses, and gives them to its kernel.
 //!
-//! A connection to a published port takes the last two steps. UDP packets take the same steps as connections
-//! (`balancer/flows`).
+//! # How a client reaches a published port
+//!
+//! 1. The [`balancer`] accepts the connection. `backends` chooses the task with the fewest connections from this node. If
+//!    several have the same number, it prefers one on this node. Tasks that failed recently are tried later.
+//! 2. The balancer connects to the task, or asks the task's node to connect. That node checks the request itself, and
+//!    connects from the client's own address if it can.
+//! 3. `copying` copies the bytes. If the two nodes can't reach each other, a third one relays the connection.
+//!
+//! UDP packets take the same steps (`balancer/flows`). So does traffic between containers where the tunnel can't serve,
+//! for example with an older node: nftables then redirects it to the balancer.
 
 mod alpn;
 mod backends;
@@ -40,10 +42,12 @@ mod ciphers;
 mod close_reason;
 mod complaints;
 mod config;
+mod congestion;
 mod copies;
 mod copying;
 pub mod directory;
 mod endpoint;
+mod halves;
 mod hello;
 mod incoming;
 mod join;
@@ -62,6 +66,7 @@ mod tls;
 pub mod token;
 mod transport;
 mod trust;
+pub mod tunnel;
 pub mod virtual_addresses;
 pub mod web;
 

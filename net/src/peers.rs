@@ -142,6 +142,7 @@ pub(crate) struct PeerState {
     calls: missing::Calls,
     control: Links,
     data: Links,
+    tunnel: Links,
     pub(crate) rumours: Rumours,
     /// The address at which the peer sees this node, as the agent was last told. `None` without a connection.
     pub(crate) announced: Option<Option<SocketAddr>>,
@@ -152,6 +153,7 @@ impl PeerState {
         match class {
             Class::Control => &mut self.control,
             Class::Data => &mut self.data,
+            Class::Tunnel => &mut self.tunnel,
         }
     }
 
@@ -159,6 +161,7 @@ impl PeerState {
         match class {
             Class::Control => self.control.live.as_ref(),
             Class::Data => self.data.live.as_ref(),
+            Class::Tunnel => self.tunnel.live.as_ref(),
         }
     }
 
@@ -173,7 +176,7 @@ impl PeerState {
     }
 
     fn links(&self) -> impl Iterator<Item = &Arc<Link>> {
-        [&self.control, &self.data]
+        [&self.control, &self.data, &self.tunnel]
             .into_iter()
             .flat_map(|links| links.live.iter().chain(&links.retired))
     }

@@ -40,6 +40,10 @@ pub struct SendStream {
 }
 
 impl SendStream {
+    pub(crate) fn connection(&self) -> &quinn::Connection {
+        &self.connection
+    }
+
     /// Marks the stream as a bulk transfer. The connection sends its other streams first, and writes through
     /// [`AsyncWrite`] slow down if they fill the queue of the link.
     pub fn yield_to_others(&mut self) {

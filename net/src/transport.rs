@@ -17,16 +17,17 @@ use crate::{
 /// The maximum number of unread bytes from an unknown node. The hello of a joining node fits.
 const STRANGER_WINDOW: u32 = 128 << 10;
 /// The maximum number of unread bytes on one stream.
-const STREAM_WINDOW: u32 = 2 << 20;
+pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
 /// The maximum number of unread bytes on a control connection, and on a connection that receives a snapshot.
 const MEMBER_WINDOW: u32 = 4 << 20;
-/// The maximum number of unread bytes on a member's data connection. Streams that nobody reads stop the other streams
-/// only when there are 32 of them.
-const DATA_WINDOW: u32 = 64 << 20;
+/// The maximum number of unread bytes on a member's data connection. The proxy adds room for each stream whose reader has stalled.
+pub(crate) const DATA_WINDOW: u32 = 64 << 20;
+/// A peer may open this many data streams at first. QUIC reserves memory for each, so the limit grows only when it is needed.
+pub(crate) const FIRST_STREAMS: u32 = 1_024;
 /// The maximum number of sent bytes that wait for an acknowledgement.
 const SEND_WINDOW: u64 = 8 << 20;
-/// The size of the buffers for datagrams, in bytes: room for about 200 datagrams each way.
-const DATAGRAM_BUFFER: usize = 256 << 10;
+/// The size of the buffers for datagrams, in bytes: room for about 1,400 large ones each way.
+pub(crate) const DATAGRAM_BUFFER: usize = 2 << 20;
 /// The maximum number of streams that a person's program may have open. Each carries one connection to the API.
 const PERSON_STREAMS: u32 = 64;
 /// The length of a signature for a stateless reset, in bytes.
@@ -45,6 +46,7 @@ pub(crate) fn transport(config: &EndpointConfig) -> Arc<TransportConfig> {
         .send_window(SEND_WINDOW)
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER))
         .datagram_send_buffer_size(DATAGRAM_BUFFER)
+        .congestion_controller_factory(Arc::new(crate::congestion::Factory))
         .initial_mtu(1200)
         .mtu_discovery_config(Some(mtu))
         .keep_alive_interval(Some(config.keep_alive))
@@ -60,9 +62,10 @@ pub(crate) fn raise_limits(connection: &quinn::Connection, class: Class, data_st
             connection.set_max_concurrent_bi_streams(REQUEST_STREAMS.into());
             connection.set_max_concurrent_uni_streams(RUMOUR_STREAMS.into());
         }
+        Class::Tunnel => {}
         Class::Data => {
             connection.set_receive_window(DATA_WINDOW.into());
-            connection.set_max_concurrent_bi_streams(data_streams.into());
+            connection.set_max_concurrent_bi_streams(data_streams.min(FIRST_STREAMS).into());
             connection.set_max_concurrent_uni_streams(PACKET_STREAMS.into());
         }
     }

@@ -16,9 +16,11 @@ use std::{
 
 use ipnet::Ipv4Net;
 use shoal_membership::{NetworkId, ServiceId};
+use tokio::sync::watch;
 
 use self::range_change::RangeChange;
 pub use crate::directory::AddressOwner;
+use crate::directory::Overlay;
 use crate::directory::{Directory, LocalNetwork, LocalNetworks, Range};
 
 #[derive(Debug)]
@@ -34,9 +36,21 @@ struct Table {
 
 /// The addresses for which this node answers, on all its networks. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct VirtualAddresses(Arc<Mutex<BTreeMap<NetworkId, Table>>>);
+pub struct VirtualAddresses(
+    Arc<Mutex<BTreeMap<NetworkId, Table>>>,
+    watch::Sender<Arc<Overlay>>,
+);
 
 impl VirtualAddresses {
+    /// The overlay of the directory for which the addresses were chosen.
+    pub(crate) fn overlay(&self) -> Arc<Overlay> {
+        self.1.borrow().clone()
+    }
+
+    pub(crate) fn set_overlay(&self, overlay: Arc<Overlay>) {
+        self.1.send_replace(overlay);
+    }
+
     fn held(&self) -> MutexGuard<'_, BTreeMap<NetworkId, Table>> {
         // A panic can't leave the data half changed, so a poisoned lock is safe to use.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -97,7 +111,10 @@ impl VirtualAddresses {
             let mut known = known_everywhere(directory, network);
             known.retain(|_, address| !taken.contains(address));
             table.taken = taken;
-            table.update(&wanted(directory, *id), &known);
+            let mut wanted = wanted(directory, *id);
+            // A task has its address before it is healthy, and until it has stopped.
+            wanted.extend(known.keys().filter(|owner| matches!(owner, AddressOwner::Task(task) if task.node != directory.this_node)));
+            table.update(&wanted, &known);
         }
     }
 }

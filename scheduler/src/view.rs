@@ -6,6 +6,7 @@ mod apart;
 mod clients;
 mod copies;
 mod harmless;
+mod lan;
 mod leader;
 mod namespace;
 mod network;

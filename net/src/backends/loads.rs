@@ -65,10 +65,9 @@ struct Held {
 }
 
 /// The loads of all tasks and nodes. Clones share them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Loads {
     held: Arc<Mutex<Held>>,
-    of_node_max: usize,
 }
 
 /// Counts a connection to a task until this is dropped.
@@ -83,9 +82,6 @@ pub(crate) struct Counted {
 /// How good a choice a task is. The smallest rank is the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Rank {
-    /// Whether the connections from this node to the task's node have reached their limit. Always false for tasks of
-    /// this node.
-    is_full: bool,
     has_failed: bool,
     connections: usize,
     is_far: bool,
@@ -93,14 +89,6 @@ pub(crate) struct Rank {
 }
 
 impl Loads {
-    /// `of_node_max` is the maximum number of connections to one other node.
-    pub(crate) fn of(of_node_max: usize) -> Self {
-        Self {
-            held: Arc::default(),
-            of_node_max,
-        }
-    }
-
     fn held(&self) -> MutexGuard<'_, Held> {
         // A panic can't leave the data half changed, so a poisoned lock is safe to use.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
@@ -113,19 +101,11 @@ impl Loads {
         let is_far = backend.node != me;
         let both = [task, node];
         Rank {
-            is_full: is_far && node.is_some_and(|node| node.connections >= self.of_node_max),
             has_failed: both.into_iter().flatten().any(Load::has_failed),
             connections: task.map_or(0, |task| task.connections),
             is_far,
             turn: task.map_or(0, |task| task.turn),
         }
-    }
-
-    /// Whether this node may open one more connection to another node.
-    pub(crate) fn has_room(&self, node: NodeId) -> bool {
-        let held = self.held();
-        let load = held.nodes.get(&node);
-        load.is_none_or(|load| load.connections < self.of_node_max)
     }
 
     /// Counts a new connection to a task.
@@ -229,7 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_rank_has_the_open_connections_and_recent_failures() {
-        let loads = Loads::of(8);
+        let loads = Loads::default();
         let (one, two) = (backend(1, ME), backend(2, OTHER));
         let rank = |backend: &Backend| loads.rank(backend, ME);
         let first = loads.count(&one);
@@ -269,21 +249,5 @@ mod tests {
         assert!(!rank(&two).has_failed, "other tasks are forgotten");
         drop(second);
         assert_eq!(rank(&one).connections, 0);
-    }
-
-    #[tokio::test]
-    async fn a_node_at_its_connection_limit_is_the_last_choice() {
-        let loads = Loads::of(8);
-        let far = backend(1, OTHER);
-        let counted: Vec<_> = (0..8).map(|_| loads.count(&far)).collect();
-        assert!(loads.rank(&far, ME).is_full && !loads.has_room(OTHER));
-        assert!(
-            !loads.rank(&far, OTHER).is_full,
-            "the limit does not apply to local tasks"
-        );
-        loads.record_task_failure(&backend(2, ME));
-        assert!(loads.rank(&far, ME) > loads.rank(&backend(2, ME), ME));
-        drop(counted);
-        assert!(!loads.rank(&far, ME).is_full && loads.has_room(OTHER));
     }
 }

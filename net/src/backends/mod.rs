@@ -46,7 +46,7 @@ mod tests {
             task: TaskId(task),
             node,
         });
-        let loads = Loads::of(8);
+        let loads = Loads::default();
         let best = |all: &[Backend]| best(all.iter().copied(), me, &loads).unwrap().task.0;
         assert_eq!(best(&backends), 3, "the local task wins a tie");
         let _busy = loads.count(&backends[2]);

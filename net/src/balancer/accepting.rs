@@ -73,7 +73,7 @@ pub(super) async fn accept(
             counters.full.increment();
             let refused = Forwarder::one_more(&forwarder.counters.refused);
             if refused.is_power_of_two() {
-                tracing::warn!(target: crate::BALANCER_LOG, service = %destination.name, refused, "too many connections at once: clients are refused");
+                tracing::warn!(target: crate::BALANCER_LOG, service = %destination.name, refused, "too many connections at once: clients are refused. To allow more, raise SHOAL_MAX_CONNECTIONS");
             }
             continue;
         };
@@ -86,7 +86,6 @@ pub(super) async fn accept(
             first: first.unwrap_or_default(),
             client: Client {
                 shown: Some(forwarder.shown(destination.network, from.ip())),
-                party,
                 holder: permit.holder.clone(),
                 counters,
             },

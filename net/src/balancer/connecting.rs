@@ -207,9 +207,12 @@ impl Forwarder {
         let header = StreamHeader(request.to_header());
         let (send, mut recv) = self.endpoint.open_stream(node, header).await?;
         match AsyncReadExt::read_u8(&mut recv).await {
-            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => {
-                Ok(NodeStream::new(send, recv, answer == REACHED_WITH_FRAMES))
-            }
+            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => Ok(NodeStream::new(
+                send,
+                recv,
+                answer == REACHED_WITH_FRAMES,
+                &self.backlog,
+            )),
             _ => Err(ConnectError::NodeFailed),
         }
     }

@@ -9,7 +9,7 @@ use super::{
     Forwarder,
     connecting::ConnectError,
     destination::Destination,
-    permits::{Holder, Party},
+    permits::Holder,
     relay,
     traffic::ServiceCounters,
     wire::{ConnectRequest, NOT_REACHED},
@@ -30,8 +30,8 @@ const DIAL_TIME_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Client {
     /// The client's address, if the task should see it as the source of the connection.
     pub(super) shown: Option<IpAddr>,
-    pub(super) party: Party,
-    /// What the permit knows about this connection: its last use, the node that it leads to, and a signal to close it.
+
+    /// What the permit knows about this connection: its last use, and a signal to close it.
     pub(super) holder: Arc<Holder>,
     pub(super) counters: Arc<ServiceCounters>,
 }
@@ -95,9 +95,7 @@ impl Forwarder {
                 break;
             };
             tried.push(backend);
-            if !self.make_room_at(client, backend.node).await {
-                continue;
-            }
+
             let counted = self.loads.count(&backend);
             let request = destination.request(backend.task, client.shown);
             match self.reach(backend.node, request).await {
@@ -131,20 +129,6 @@ impl Forwarder {
         counters.no_task.increment();
         self.count_no_task(destination, tried.len());
         None
-    }
-
-    /// Closes another connection to a node if there are too many. Returns whether there is room for this client's
-    /// connection.
-    async fn make_room_at(&self, client: &Client, node: NodeId) -> bool {
-        if node == self.me {
-            return true;
-        }
-        let has_room = || self.loads.has_room(node);
-        let may = has_room() || self.permits.make_room(client.party, node, has_room).await;
-        if may {
-            client.holder.set_node(node);
-        }
-        may
     }
 }
 
@@ -186,7 +170,7 @@ pub(super) async fn serve_far(
         let is_told = send.write_u8(request.reached()).await.is_ok();
         if is_told
             && !copying::from_node(
-                NodeStream::new(send, recv, request.knows_frames),
+                NodeStream::new(send, recv, request.knows_frames, &forwarder.backlog),
                 task,
                 &holder.used,
             )

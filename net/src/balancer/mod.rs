@@ -3,8 +3,8 @@
 //! Every node listens on the published ports of services that have a task for clients. It forwards each connection to a
 //! task of the service. If the task runs on another node, a QUIC stream carries the connection to that node, which
 //! connects to the task. So traffic between machines is encrypted, and needs no other port than the cluster's own. If a
-//! task can't be reached, the balancer tries another one before the client notices. Containers reach the services of
-//! their networks by virtual addresses.
+//! task can't be reached, the balancer tries another one before the client notices. It serves virtual addresses, too,
+//! where the [tunnel](crate::tunnel) can't.
 //!
 //! Swarm's routing mesh does the same with IPVS and VXLAN. Here each connection goes to the task with the fewest
 //! connections from this node. Comparing only two random tasks ("power of two choices") would not help, because a node
@@ -26,6 +26,7 @@ mod destination;
 mod flows;
 mod forwarding;
 mod kept_listeners;
+mod limits;
 mod network_listeners;
 mod original_destination;
 mod permits;
@@ -62,8 +63,8 @@ use self::{
 pub use self::{
     closed_ports::{ClosedPort, ClosedPortChanges},
     kept_listeners::KeptListeners,
-    settings::{BalancerSettings, TaskAddresses},
-    traffic::{Traffic, TrafficCounters},
+    settings::{BalancerOptions, BalancerSettings, TaskAddresses},
+    traffic::{NodeTraffic, Traffic, TrafficCounters},
 };
 use crate::{
     Endpoint, RecvStream, SendStream, StreamHeader,
@@ -74,24 +75,10 @@ use crate::{
     virtual_addresses::VirtualAddresses,
     web::Web,
 };
+use crate::{copying::backlog::Backlog, directory::Overlay, tunnel::PacketCounters};
 
-/// The maximum number of connections from clients. The same maximum applies to connections from other nodes. Both are
-/// lower if this process may not open enough files. A further connection replaces another one, or is refused if none
-/// can be closed.
-const CARRIED_MAX: usize = 4_096;
-/// The maximum number of connections from outside to one service, so that a flood of these leaves room for others. The
-/// same maximum applies to connections from containers to the service, and to the service's UDP flows.
-const CONNECTIONS_MAX: usize = 2_048;
 /// Time limit for removing the nftables rules when the agent stops.
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
-/// File descriptors that are reserved for the rest of the agent.
-const FILES_KEPT: usize = 384;
-/// File descriptors to plan for each allowed connection: two for the client and its task, one for a connection from
-/// another node, and three for flows.
-const FILES_EACH: usize = 6;
-/// The maximum number of connections to one other node. A node may have 1,024 data streams open to another one. Logs
-/// and credentials need some of them.
-const OF_NODE_MAX: usize = 768;
 
 /// Counters since the agent started.
 #[derive(Debug, Default)]
@@ -117,6 +104,8 @@ struct Forwarder {
     client_addresses: ClientAddresses,
     traffic: TrafficCounters,
     loads: Loads,
+    backlog: Arc<Backlog>,
+    packets: Arc<PacketCounters>,
     flows: flows::Flows,
     relays: relay::RememberedRelays,
     /// Permits for connections from clients.
@@ -151,6 +140,8 @@ struct ContainerAccess {
     forwarder: Arc<Forwarder>,
     virtual_addresses: VirtualAddresses,
     names: Arc<Names>,
+    overlay: watch::Receiver<Arc<Overlay>>,
+    has_tunnel: bool,
     /// The networks on which containers can reach services through this balancer.
     opened: watch::Sender<BTreeSet<NetworkId>>,
     /// The name of this agent's tables in nftables, and of its chain in iptables.
@@ -171,20 +162,25 @@ impl Balancer {
     /// Serves published ports and virtual addresses, until `stop` is cancelled. Must be called within a tokio runtime.
     #[must_use]
     pub fn start(settings: BalancerSettings<'_>, stop: CancellationToken) -> Self {
-        Self::start_on(settings, watch::Sender::default().subscribe(), stop)
+        Self::start_with(settings, BalancerOptions::default(), stop)
     }
 
-    /// The same, with ports that listen only on certain addresses. Change them within the `send_modify` that replaces the
-    /// directory, so that no port is ever open on other addresses.
+    /// The same, with options.
     #[must_use]
-    pub fn start_on(
+    pub fn start_with(
         settings: BalancerSettings<'_>,
-        addresses: watch::Receiver<PortAddresses>,
+        options: BalancerOptions,
         stop: CancellationToken,
     ) -> Self {
-        let permits =
-            (settings.files_max.saturating_sub(FILES_KEPT) / FILES_EACH).clamp(16, CARRIED_MAX);
-        let of_service = CONNECTIONS_MAX.min(permits / 2);
+        let limits = limits::Limits::of(
+            options.connections_max,
+            settings.files_max,
+            options.memory_bytes,
+        );
+        let (permits, of_service) = (limits.connections, limits.connections / 2);
+        let addresses = options
+            .addresses
+            .unwrap_or_else(|| watch::Sender::default().subscribe());
         let (networks, rules_name) = (settings.networks, name_of_rules(settings.data_dir));
         let forwarder = Arc::new(Forwarder {
             me: settings.endpoint.id(),
@@ -194,8 +190,10 @@ impl Balancer {
             networks: networks.clone(),
             client_addresses: ClientAddresses::new(&rules_name),
             traffic: TrafficCounters::of(of_service),
-            loads: Loads::of(OF_NODE_MAX),
-            flows: flows::Flows::new(permits),
+            loads: Loads::default(),
+            backlog: Backlog::new(limits.stalled),
+            packets: Arc::default(),
+            flows: flows::Flows::new(limits.flows),
             relays: relay::RememberedRelays::default(),
             permits: Permits::new(permits, of_service),
             served: Permits::new(permits, permits),
@@ -204,6 +202,7 @@ impl Balancer {
             carried: TaskTracker::new(),
             stop,
         });
+        forwarder.traffic.follow(&forwarder);
         let resting = CancellationToken::new();
         let web = Web::new(
             sites::SiteTasks(forwarder.clone()),
@@ -224,6 +223,10 @@ impl Balancer {
             forwarder: forwarder.clone(),
             virtual_addresses: settings.virtual_addresses,
             names: settings.names,
+            overlay: options
+                .overlay
+                .unwrap_or_else(|| watch::Sender::default().subscribe()),
+            has_tunnel: options.has_tunnel,
             opened: watch::Sender::default(),
             rules_name,
         };

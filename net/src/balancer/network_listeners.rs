@@ -37,6 +37,10 @@ use crate::{
     },
     virtual_addresses::AddressOwner,
 };
+use crate::{
+    packet_filter::deletions::Deletions,
+    tunnel::{Plan, Tunnel},
+};
 
 /// A failed step is tried again after this time.
 const RETRY: Duration = Duration::from_secs(5);
@@ -58,6 +62,7 @@ struct NetworkListeners {
     directory: watch::Receiver<Arc<Directory>>,
     open: BTreeMap<NetworkId, NetworkListener>,
     claims: Claims,
+    tunnel: Tunnel,
     redirecting: Choice,
     /// The redirects that have nftables rules. `None` if this run of the agent has made no rules yet.
     applied: Option<Vec<Redirect>>,
@@ -82,6 +87,11 @@ pub(super) async fn keep(
     let mut listeners = NetworkListeners {
         directory: access.forwarder.directory.clone(),
         isolation: Isolation::of(&access.rules_name),
+        tunnel: Tunnel::new(
+            &access.rules_name,
+            &access.forwarder.endpoint,
+            access.forwarder.packets.clone(),
+        ),
         access,
         networks,
         open: BTreeMap::new(),
@@ -93,11 +103,16 @@ pub(super) async fn keep(
         again: None,
         engine_starts: 0,
     };
+    let mut deletions = Deletions::watch();
     loop {
         listeners.update().await;
         let goes_on = tokio::select! {
             () = listeners.access.forwarder.stop.cancelled() => false,
             () = sleep_until(listeners.next()) => true,
+            () = deletions.suspected(), if !listeners.open.is_empty() => {
+                listeners.notice_lost_rules().await;
+                true
+            }
             changed = listeners.networks.changed() => changed.is_ok(),
             changed = listeners.directory.changed() => changed.is_ok(),
         };
@@ -109,6 +124,24 @@ pub(super) async fn keep(
 }
 
 impl NetworkListeners {
+    /// Makes the next update restore the rules that another program has deleted, for example by reloading a firewall.
+    async fn notice_lost_rules(&mut self) {
+        let name = &self.access.rules_name;
+        if self.applied.as_ref().is_none_or(Vec::is_empty) {
+            return;
+        }
+        if redirects::are_there(name).await
+            && firewall::is_open(name).await
+            && self.tunnel.has_rules().await
+        {
+            return;
+        }
+        tracing::warn!(target: crate::BALANCER_LOG, "another program has deleted Shoal's firewall rules: restoring them");
+        (self.applied, self.again, self.isolation) = (None, None, Isolation::of(name));
+        self.tunnel.forget_rules();
+        self.access.forwarder.client_addresses.doubt();
+    }
+
     /// Removes the rules that lead traffic to this agent. Those that refuse traffic stay as long as the networks.
     async fn close(mut self) {
         if self.may_have_rules {
@@ -122,6 +155,9 @@ impl NetworkListeners {
             // The last internal network may have gone a moment ago.
             let local = self.networks.borrow().clone();
             let _ = self.isolation.update(&local).await;
+            if local.engine_starts > 0 && local.networks.is_empty() {
+                self.tunnel.remove().await;
+            }
         }
     }
 
@@ -129,7 +165,12 @@ impl NetworkListeners {
     fn next(&self) -> Instant {
         let has_networks = !self.networks.borrow().networks.is_empty();
         let rules = self.redirecting.due().filter(|_| has_networks);
-        let again = self.again.or(rules);
+        let again = self
+            .again
+            .or(rules)
+            .into_iter()
+            .chain(self.tunnel.due())
+            .min();
         again.unwrap_or_else(|| Instant::now() + NEVER)
     }
 
@@ -140,16 +181,31 @@ impl NetworkListeners {
             // The engine may have recreated its bridges. The routes then disappeared with the old bridges.
             self.open.clear();
             self.claims.forget();
+            self.tunnel.forget_rules();
             self.again = None;
         }
-        let directory = self.directory.borrow_and_update().clone();
-        self.access.virtual_addresses.update(&local, &directory);
+        let (directory, overlay) = {
+            let directory = self.directory.borrow_and_update();
+            (directory.clone(), self.access.overlay.borrow().clone())
+        };
+        let addresses = &self.access.virtual_addresses;
+        addresses.update(&local, &directory);
+        addresses.set_overlay(overlay.clone());
+        let plan = match self.access.has_tunnel {
+            true => Plan::of(&local, &directory, &overlay, addresses),
+            false => Plan::default(),
+        };
+        // Until the engine has answered, the networks are unknown, and what an earlier run has set up must stay.
+        let tunnelled = match local.engine_starts {
+            0 => Ok(()),
+            _ => self.tunnel.update(&plan).await,
+        };
         self.open
             .retain(|id, listener| local.networks.get(id) == Some(&listener.network));
         // After an error, wait until `again`: the directory changes often, and that rarely fixes the cause.
         let may_try = self.again.is_none_or(|again| Instant::now() >= again);
         let claimed = match may_try {
-            true => self.claim(&local).await,
+            true => self.claim(&local, &plan).await,
             false => Ok(()),
         };
         if let Some(RedirectMode::Plain(listeners)) = &mut self.redirecting.mode {
@@ -158,7 +214,12 @@ impl NetworkListeners {
         if !may_try {
             return;
         }
-        let wrong = match self.open_all(&local, &directory).await.and(claimed) {
+        let wrong = match self
+            .open_all(&local, &directory)
+            .await
+            .and(claimed)
+            .and(tunnelled)
+        {
             Ok(()) => String::new(),
             Err(error) => error.to_string(),
         };
@@ -178,10 +239,13 @@ impl NetworkListeners {
         self.logged = wrong;
     }
 
-    /// Makes this machine answer for all addresses of its networks, except for those of its containers.
-    async fn claim(&mut self, local: &LocalNetworks) -> io::Result<()> {
+    /// Makes this machine answer for the addresses of its networks that neither its containers have nor the tunnel serves.
+    async fn claim(&mut self, local: &LocalNetworks, plan: &Plan) -> io::Result<()> {
         let networks = local.networks.values();
         let wanted = networks.map(|network| {
+            if let Some(claims) = plan.claims_of(network.id) {
+                return (network, claims);
+            }
             let all = self.access.virtual_addresses.all(network.id).into_iter();
             let others = all.map(|(_, address)| address);
             let containers = local.containers_on(network);

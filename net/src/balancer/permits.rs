@@ -26,7 +26,7 @@ use std::{
     time::Duration,
 };
 
-use shoal_membership::{NetworkId, NodeId, ServiceId};
+use shoal_membership::{NetworkId, ServiceId};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -99,23 +99,8 @@ pub(super) struct Holder {
     /// As how many connections it counts.
     size: usize,
     pub(super) used: Used,
-    /// The other node that the connection goes to, if any.
-    node: Mutex<Option<NodeId>>,
     is_closing: AtomicBool,
     close: Notify,
-}
-
-impl Holder {
-    /// Records the other node that the connection goes to.
-    pub(super) fn set_node(&self, node: NodeId) {
-        // A panic can't leave the data half changed, so a poisoned lock is safe to use.
-        *self.node.lock().unwrap_or_else(PoisonError::into_inner) = Some(node);
-    }
-
-    fn is_leading_to(&self, node: NodeId) -> bool {
-        let own = self.node.lock().unwrap_or_else(PoisonError::into_inner);
-        *own == Some(node)
-    }
 }
 
 #[derive(Debug, Default)]
@@ -177,6 +162,11 @@ impl Permits {
         })
     }
 
+    /// The number of connections that were closed to make room for others.
+    pub(super) fn closed(&self) -> u64 {
+        self.closed.load(Ordering::Relaxed)
+    }
+
     fn held(&self) -> MutexGuard<'_, Held> {
         // A panic can't leave the data half changed, so a poisoned lock is safe to use.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
@@ -192,24 +182,6 @@ impl Permits {
     pub(super) async fn take_large(self: &Arc<Self>, party: Party, size: usize) -> Option<Permit> {
         let size = size.min(self.of_service / LARGE_PART).max(1);
         self.until(|| self.try_take(party, size)).await
-    }
-
-    /// Closes another connection to a node if there is no room for a new one. Returns whether there is room now.
-    pub(super) async fn make_room(
-        &self,
-        party: Party,
-        node: NodeId,
-        has_room: impl Fn() -> bool,
-    ) -> bool {
-        let made = self.until(|| match has_room() {
-            true => Ok(()),
-            false => {
-                let held = self.held();
-                let there = held.all.values().filter(|one| one.is_leading_to(node));
-                Err(self.close_one(there.collect(), party, 1))
-            }
-        });
-        made.await.is_some()
     }
 
     /// Waits until the connections to services have ended that are younger than `age_max` now. Later ones don't count.
@@ -268,7 +240,7 @@ impl Permits {
             number: held.begun,
             size,
             used: Used::now(),
-            node: Mutex::default(),
+
             is_closing: AtomicBool::new(false),
             close: Notify::new(),
         });
@@ -302,7 +274,7 @@ impl Permits {
             tracing::warn!(
                 target: crate::BALANCER_LOG,
                 closed,
-                "too many connections at once: old connections are closed for new ones"
+                "too many connections at once: old connections are closed for new ones. To allow more, raise SHOAL_MAX_CONNECTIONS"
             );
         }
         Full::Wait

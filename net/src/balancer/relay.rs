@@ -154,7 +154,6 @@ impl Forwarder {
                 && directory.is_ready(node)
                 && !directory.are_apart(node, to)
                 && network.is_none_or(|network| directory.may_enter(node, network))
-                && self.loads.has_room(node)
                 && !self.endpoint.is_out_of_reach(node);
             may.then(|| self.endpoint.round_trip(node)).flatten()
         };
@@ -175,9 +174,12 @@ impl Forwarder {
         let header = StreamHeader(asked.to_header());
         let (send, mut recv) = self.endpoint.open_stream(by, header).await?;
         Ok(match AsyncReadExt::read_u8(&mut recv).await {
-            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => {
-                RelayAnswer::Reached(NodeStream::new(send, recv, answer == REACHED_WITH_FRAMES))
-            }
+            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => RelayAnswer::Reached(NodeStream::new(
+                send,
+                recv,
+                answer == REACHED_WITH_FRAMES,
+                &self.backlog,
+            )),
             Ok(NOT_REACHED) => RelayAnswer::Refused,
             _ => RelayAnswer::NoNode,
         })
@@ -197,9 +199,12 @@ impl Forwarder {
         let header = StreamHeader(request.relayed(from, &directory).to_header());
         let (send, mut recv) = self.endpoint.open_stream(to, header).await?;
         Ok(match AsyncReadExt::read_u8(&mut recv).await {
-            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => {
-                RelayAnswer::Reached(NodeStream::new(send, recv, answer == REACHED_WITH_FRAMES))
-            }
+            Ok(answer @ (REACHED | REACHED_WITH_FRAMES)) => RelayAnswer::Reached(NodeStream::new(
+                send,
+                recv,
+                answer == REACHED_WITH_FRAMES,
+                &self.backlog,
+            )),
             Ok(_) => RelayAnswer::Refused,
             Err(_) => RelayAnswer::NoNode,
         })
@@ -303,7 +308,7 @@ async fn carry(
     recv: RecvStream,
 ) {
     let permit = forwarder.permit_for_node(asked.request, asked.to).await;
-    let permit = permit.filter(|_| forwarder.loads.has_room(asked.to));
+
     // The stream counts towards the limit of connections to the task's node.
     let _counted = forwarder.loads.count(&Backend {
         task: asked.request.task,
@@ -341,7 +346,7 @@ async fn carry(
         let is_told = send.write_u8(asked.request.reached()).await.is_ok();
         if !is_told
             || !copying::between(
-                NodeStream::new(send, recv, asked.request.knows_frames),
+                NodeStream::new(send, recv, asked.request.knows_frames, &forwarder.backlog),
                 task,
                 &holder.used,
             )

@@ -6,6 +6,7 @@ use shoal_membership::TaskId;
 use tokio::sync::watch;
 
 use super::kept_listeners::KeptListeners;
+use crate::directory::{Overlay, PortAddresses};
 use crate::{
     Endpoint,
     directory::{Directory, LocalNetworks},
@@ -46,4 +47,21 @@ pub struct BalancerSettings<'a> {
     pub certificates: watch::Receiver<Arc<Certificates>>,
     /// Keeps published ports open while the agent restarts.
     pub kept_listeners: Arc<dyn KeptListeners>,
+}
+
+/// The optional settings of a balancer.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct BalancerOptions {
+    /// The ports that listen only on certain addresses. Change them within the `send_modify` that replaces the directory, so
+    /// that no port is ever open on other addresses.
+    pub addresses: Option<watch::Receiver<PortAddresses>>,
+    /// Change this within the same `send_modify`.
+    pub overlay: Option<watch::Receiver<Arc<Overlay>>>,
+    /// Whether [`crate::tunnel::check`] has passed, and the other nodes are told so.
+    pub has_tunnel: bool,
+    /// The maximum number of connections. By default, it depends on the memory and on the limit of open files.
+    pub connections_max: Option<usize>,
+    /// The machine's memory.
+    pub memory_bytes: Option<u64>,
 }

@@ -122,7 +122,6 @@ async fn connect(
         // The task learns the client's address from the request's headers. It believes these only if the connection
         // comes from a proxy on its own network.
         shown: None,
-        party,
         holder: permit.holder.clone(),
         counters: counters.clone(),
     };

@@ -2,6 +2,7 @@
 //!
 //! The counters begin at 0 when the agent starts, and count the traffic of this node only.
 
+use std::sync::{OnceLock, Weak};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -14,6 +15,7 @@ use serde::Serialize;
 use shoal_membership::ServiceId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::Forwarder;
 use crate::copying::Count;
 
 /// The counters of one service.
@@ -173,7 +175,7 @@ struct Held {
 
 /// The counters of all services. Clones share them.
 #[derive(Clone, Debug)]
-pub struct TrafficCounters(Arc<Mutex<Held>>);
+pub struct TrafficCounters(Arc<Mutex<Held>>, Arc<OnceLock<Weak<Forwarder>>>);
 
 impl TrafficCounters {
     /// `limit` is the maximum number of open connections from outside to each service. Flows, and connections from
@@ -181,7 +183,24 @@ impl TrafficCounters {
     #[must_use]
     pub fn of(limit: usize) -> Self {
         let services = BTreeMap::new();
-        Self(Arc::new(Mutex::new(Held { services, limit })))
+        Self(
+            Arc::new(Mutex::new(Held { services, limit })),
+            Arc::default(),
+        )
+    }
+
+    pub(super) fn follow(&self, forwarder: &Arc<Forwarder>) {
+        self.1.get_or_init(|| Arc::downgrade(forwarder));
+    }
+
+    /// The counters that belong to no service.
+    #[must_use]
+    pub fn of_node(&self) -> NodeTraffic {
+        let forwarder = self.1.get().and_then(Weak::upgrade);
+        forwarder.map_or_else(NodeTraffic::default, |one| NodeTraffic {
+            closed_at_limit: one.permits.closed() + one.served.closed() + one.backlog.cut(),
+            packets: one.packets.read(),
+        })
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
@@ -217,6 +236,16 @@ impl TrafficCounters {
         traffic.sort_by(|one, other| one.name.cmp(&other.name));
         traffic
     }
+}
+
+/// The traffic of a node since its agent started.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct NodeTraffic {
+    /// Connections that were closed to make room for others.
+    pub closed_at_limit: u64,
+    /// The tunnel's packets, by what became of them.
+    pub packets: Vec<(&'static str, u64)>,
 }
 
 #[cfg(test)]

@@ -183,6 +183,7 @@ async fn from_stream(
         }
         used.touch();
         count.add(pieces.iter().map(Bytes::len).sum());
+        stream.recv.fall_behind();
         sink.take_all(&mut pieces).await.map_err(Broken::Sink)?;
     }
 }

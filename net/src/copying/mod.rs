@@ -5,6 +5,7 @@
 //! delivered first. A slow reader slows its writer down.
 
 mod async_io;
+pub(crate) mod backlog;
 mod count;
 mod direction;
 mod node_stream;

@@ -4,19 +4,19 @@
 //! travel in frames, and a last frame says that the connection was cut off. A frame begins with its length: 4 bytes,
 //! big-endian. With a node that does not know frames, the stream has only the connection's bytes.
 
+use std::sync::Arc;
 use std::{
     io,
-    pin::{Pin, pin},
+    pin::Pin,
     task::{Context, Poll, ready},
 };
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
+use super::backlog::{Backlog, CUT_OFF, WatchedStream};
 use crate::{RecvStream, SendStream};
 
-/// The error code of a stream whose connection was cut off.
-const CUT_OFF: u32 = 1;
 const HEADER_BYTES: usize = 4;
 /// In place of a length: the connection was cut off here.
 const CUT_FRAME: u32 = 0;
@@ -32,7 +32,13 @@ pub(crate) struct NodeStream {
 
 impl NodeStream {
     /// `has_frames`: whether both nodes have agreed on frames.
-    pub(crate) fn new(send: SendStream, recv: RecvStream, has_frames: bool) -> Self {
+    pub(crate) fn new(
+        send: SendStream,
+        recv: RecvStream,
+        has_frames: bool,
+        backlog: &Arc<Backlog>,
+    ) -> Self {
+        let recv = WatchedStream::new(recv, send.connection().clone(), backlog.clone());
         Self {
             writer: FrameWriter {
                 send,
@@ -55,7 +61,6 @@ impl Drop for NodeStream {
         if !self.has_ended {
             let _ = self.writer.send.reset(CUT_OFF.into());
         }
-        let _ = self.reader.recv.stop(CUT_OFF.into());
     }
 }
 
@@ -116,7 +121,7 @@ impl FrameWriter {
 
 /// The receiving half of a [`NodeStream`].
 pub(super) struct FrameReader {
-    recv: RecvStream,
+    pub(super) recv: WatchedStream,
     decoder: Decoder,
 }
 
@@ -132,8 +137,8 @@ impl FrameReader {
             if let Some(bytes) = self.decoder.next(limit)? {
                 return Poll::Ready(Ok(Some(bytes)));
             }
-            match ready!(pin!(self.recv.read_chunk(usize::MAX, true)).poll(context)) {
-                Ok(Some(chunk)) => self.decoder.input = chunk.bytes,
+            match ready!(self.recv.poll_chunk(context)) {
+                Ok(Some(chunk)) => self.decoder.input = chunk,
                 Ok(None) if self.decoder.may_end() => return Poll::Ready(Ok(None)),
                 _ => self.decoder.state = State::Cut,
             }

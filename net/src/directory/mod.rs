@@ -254,6 +254,20 @@ impl Directory {
     }
 }
 
+/// What the tunnel and the DNS servers need to know beside the [`Directory`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Overlay {
+    /// The nodes whose containers use the tunnel.
+    pub tunnels: BTreeSet<NodeId>,
+    /// The nodes whose version can relay the tunnel's packets.
+    pub relays: BTreeSet<NodeId>,
+    /// The host names and short ids of containers, in lower case.
+    pub host_names: BTreeMap<String, Vec<Backend>>,
+    /// Guests of this node that ask their engine's resolver only after this node, for the names that it does not know.
+    pub late_guests: BTreeSet<TaskId>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

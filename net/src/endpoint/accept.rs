@@ -202,7 +202,12 @@ pub(super) async fn enrol(inner: &Arc<Inner>, link: &Arc<Link>, answered: bool) 
 /// Checks whether the data connection with a peer is alive, one check at a time. If it is dead, new streams don't use
 /// it any more. Streams that are open on it may still end normally.
 pub(super) fn doubt_data(inner: &Arc<Inner>, peer: NodeId) {
-    let Some(data) = inner.peers().standing(peer, Class::Data) else {
+    doubt(inner, peer, Class::Data);
+    doubt(inner, peer, Class::Tunnel);
+}
+
+fn doubt(inner: &Arc<Inner>, peer: NodeId, class: Class) {
+    let Some(data) = inner.peers().standing(peer, class) else {
         return;
     };
     if data.doubted.swap(true, Ordering::Relaxed) {

@@ -1,6 +1,6 @@
 //! One QUIC endpoint for both directions, on one UDP port.
 //!
-//! Each pair of nodes uses up to two connections: one for control, and one for users' traffic and logs. Both are
+//! Each pair of nodes uses up to three connections: for control, for streams and logs, and for the tunnel. All are
 //! dialled on demand. On a shared connection, a large transfer would delay SWIM's packets for seconds after a short
 //! outage. The separation is an idea from Corrosion (fly.io). Sending a datagram never waits.
 
@@ -18,6 +18,7 @@ mod queues;
 mod runtime;
 mod send;
 mod serve;
+pub(crate) mod tunnel;
 mod voucher;
 
 use std::{

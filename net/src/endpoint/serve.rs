@@ -6,12 +6,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use tokio::sync::Semaphore;
 use tokio::{
     sync::oneshot,
     time::{sleep, timeout},
 };
 
 use super::{copies, inner::Inner, packets};
+use crate::transport::FIRST_STREAMS;
 use crate::{
     alpn::Class,
     budget::{Budget, Queue, Share},
@@ -35,6 +37,12 @@ pub(super) async fn serve(inner: Arc<Inner>, link: Arc<Link>) {
                 error = datagrams(&inner, &link, &budget) => error,
                 error = rumours(&inner, &link, &budget) => error,
                 error = requests(&inner, &link, &budget) => error,
+                error = close_when_idle(&inner, &link) => error,
+            }
+        }
+        Class::Tunnel => {
+            tokio::select! {
+                error = super::tunnel::receive(&inner, &link) => error,
                 error = close_when_idle(&inner, &link) => error,
             }
         }
@@ -62,7 +70,7 @@ async fn close_when_idle(inner: &Inner, link: &Link) -> quinn::ConnectionError {
     loop {
         let period = if link.retired.load(Ordering::Relaxed) {
             RETIRED_LINGER
-        } else if link.class == Class::Data {
+        } else if link.class != Class::Control {
             inner.settings.idle_timeout
         } else {
             Duration::MAX
@@ -76,7 +84,7 @@ async fn close_when_idle(inner: &Inner, link: &Link) -> quinn::ConnectionError {
         }
         let packets = match link.class {
             Class::Control => 0,
-            Class::Data => packets::moved(&link.connection),
+            Class::Data | Class::Tunnel => packets::moved(&link.connection),
         };
         let is_quiet = std::mem::replace(&mut packets_before, packets) == packets;
         let idle = is_quiet && Arc::strong_count(&link.in_use) == 1;
@@ -199,11 +207,27 @@ async fn streams(
     link: &Arc<Link>,
     budget: &Arc<Budget>,
 ) -> quinn::ConnectionError {
+    let (mut limit, opening) = (
+        FIRST_STREAMS,
+        Arc::new(Semaphore::new(FIRST_STREAMS as usize)),
+    );
     loop {
-        match link.connection.accept_bi().await {
-            Ok(stream) => inner.spawn(open(inner.clone(), link.clone(), budget.clone(), stream)),
+        // Only so many streams wait for their header or for the agent, however many are open.
+        let place = opening.clone().acquire_owned().await;
+        let stream = match link.connection.accept_bi().await {
+            Ok(stream) => stream,
             Err(error) => return error,
+        };
+        // Both halves of each open stream hold `in_use`. So half of the limit is reached.
+        if Arc::strong_count(&link.in_use) > limit as usize && limit < inner.settings.data_streams {
+            limit = limit.saturating_mul(2).min(inner.settings.data_streams);
+            link.connection.set_max_concurrent_bi_streams(limit.into());
         }
+        let opened = open(inner.clone(), link.clone(), budget.clone(), stream);
+        inner.spawn(async move {
+            opened.await;
+            drop(place);
+        });
     }
 }
 

@@ -41,15 +41,25 @@ impl Lookup<'_> {
     /// empty list if no task has an address there now. Returns `None` if no service on these networks has this name.
     /// The name of a network may follow, as on Docker: `web.back`.
     pub(super) fn find(&self, name: &str, networks: &[NetworkId]) -> Option<Vec<AddressPair>> {
-        let found = |are_guests| {
-            let on = |network: &NetworkId| self.find_on(name, *network, are_guests);
-            let on_named = |network: &NetworkId| {
-                self.find_on(self.without(*network, name)?, *network, are_guests)
-            };
-            let found = networks.iter().find_map(on);
+        let found = |find: &dyn Fn(&str, NetworkId) -> Option<Vec<AddressPair>>| {
+            let on_named = |network: &NetworkId| find(self.without(*network, name)?, *network);
+            let found = networks.iter().find_map(|network| find(name, *network));
             found.or_else(|| networks.iter().find_map(on_named))
         };
-        found(false).or_else(|| found(true))
+        found(&|name, network| self.find_on(name, network, false))
+            .or_else(|| found(&|name, network| self.find_host(name, network)))
+            .or_else(|| found(&|name, network| self.find_on(name, network, true)))
+    }
+
+    /// The addresses of the containers on a network that have this host name or short id.
+    fn find_host(&self, name: &str, network: NetworkId) -> Option<Vec<AddressPair>> {
+        let overlay = self.virtual_addresses.overlay();
+        let found = overlay
+            .host_names
+            .get(name)?
+            .iter()
+            .filter_map(|task| self.address(*task, network));
+        Some(Vec::from_iter(found.take(ADDRESSES_MAX))).filter(|all| !all.is_empty())
     }
 
     /// The name without this network's name at its end. Returns `None` if it has another end.

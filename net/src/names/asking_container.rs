@@ -19,7 +19,7 @@ pub(super) const PORT: u16 = match cfg!(test) {
 pub(super) struct AskingContainer {
     /// `None` if the container belongs to no task. Such a container may look up names only on the network on which its
     /// question came.
-    task: Option<TaskId>,
+    pub(super) task: Option<TaskId>,
     /// The network on which the question came, then the other networks of the task.
     pub(super) networks: Vec<NetworkId>,
 }

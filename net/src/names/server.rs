@@ -188,7 +188,9 @@ impl Names {
             return None;
         }
         let client = asking_container::find(&local, network, from);
+        let is_late = |task| self.virtual_addresses.overlay().late_guests.contains(&task);
         let known = match self.look_up(&message, &client.networks) {
+            None if client.task.is_some_and(is_late) => Err(ResponseCode::ServFail),
             // A forwarded question could carry data out of an internal network. So it is refused, even if its sender
             // seems to be on another network, too: the address may be forged.
             None if local_network.is_internal => Err(ResponseCode::Refused),

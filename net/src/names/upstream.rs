@@ -32,6 +32,7 @@ pub(super) async fn pass_on(
     servers: &[SocketAddr],
     transport: Transport,
 ) -> Option<Vec<u8>> {
+    let mut failure = None;
     for server in servers {
         let asked = async {
             match transport {
@@ -40,6 +41,14 @@ pub(super) async fn pass_on(
             }
         };
         match timeout(ANSWER_TIME_MAX, asked).await {
+            // As in Docker, the next server is asked after SERVFAIL (2) and REFUSED (5).
+            Ok(Ok(answer))
+                if answer
+                    .get(3)
+                    .is_some_and(|flags| matches!(flags & 0xf, 2 | 5)) =>
+            {
+                failure = Some(answer)
+            }
             Ok(Ok(answer)) => return Some(answer),
             Ok(Err(error)) => {
                 tracing::debug!(target: crate::NAMES_LOG, %server, %error, "can't ask a DNS server")
@@ -49,7 +58,7 @@ pub(super) async fn pass_on(
             }
         }
     }
-    None
+    failure
 }
 
 async fn by_packets(question: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {

@@ -6,6 +6,8 @@
 //! gets each address that stands for a service, or for a container of another machine. These addresses are deprecated
 //! (`preferred_lft 0`), so the kernel does not use them as source addresses.
 //!
+//! With the tunnel, the machine has only single addresses, and the tunnel gets the rest of the range.
+//!
 //! Routes and addresses disappear together with the bridge.
 //!
 //! The kernel finds the MAC addresses of containers by ARP. Permanent neighbour entries would not stop a container that
@@ -19,7 +21,7 @@ use std::{
     net::{Ipv4Addr, Ipv6Addr},
 };
 
-use ipnet::Ipv4Net;
+use ipnet::{Ipv4Net, Ipv6Net};
 
 use super::commands::run;
 use crate::directory::LocalNetwork;
@@ -41,22 +43,26 @@ pub(crate) enum Claim {
     Machine(Ipv4Net),
     /// This machine answers for this IPv6 address.
     Machine6(Ipv6Addr),
+    /// Containers of this machine have these IPv6 addresses.
+    Containers6(Ipv6Net),
+    /// This machine answers neighbour discovery for a container behind the tunnel.
+    Neighbour6(Ipv6Addr),
 }
 
 impl Claim {
     /// What is left of a claim without these ranges.
-    fn without(self, ranges: &[Ipv4Net]) -> Vec<Self> {
+    pub(crate) fn without(self, ranges: &[Ipv4Net]) -> Vec<Self> {
         let parts = |range| parts(range, ranges).into_iter();
         match self {
             Self::Containers(range) => parts(range).map(Self::Containers).collect(),
             Self::Machine(range) => parts(range).map(Self::Machine).collect(),
-            Self::Machine6(_) => vec![self],
+            _ => vec![self],
         }
     }
 }
 
 /// The parts of a range that belong to none of the others.
-fn parts(range: Ipv4Net, others: &[Ipv4Net]) -> Vec<Ipv4Net> {
+pub(crate) fn parts(range: Ipv4Net, others: &[Ipv4Net]) -> Vec<Ipv4Net> {
     if others.iter().any(|other| other.contains(&range)) {
         return Vec::new();
     }
@@ -102,7 +108,7 @@ pub(crate) fn claims(
     // The table can have only one route for each range. If there are two, the one to the containers counts.
     let counts = |claim: &Claim| match claim {
         Claim::Machine(range) => !parts.contains(&Claim::Containers(*range)),
-        Claim::Containers(_) | Claim::Machine6(_) => true,
+        _ => true,
     };
     parts.iter().copied().filter(counts).collect()
 }
@@ -164,12 +170,20 @@ fn changes(
         if let Some(six) = network.range6 {
             let range = six.subnet;
             let _ = writeln!(lines, "addr flush dev {bridge} to {range} deprecated");
+            let _ = writeln!(
+                lines,
+                "route flush table local dev {bridge} proto boot root {range}"
+            );
         }
     }
     let none = BTreeSet::new();
     let known = known.unwrap_or(&none);
     for gone in known.difference(wanted) {
         let _ = match gone {
+            Claim::Containers6(range) => {
+                writeln!(lines, "route del {range} dev {bridge} table local")
+            }
+            Claim::Neighbour6(address) => writeln!(lines, "neigh del proxy {address} dev {bridge}"),
             Claim::Containers(range) => {
                 writeln!(lines, "route del unicast {range} dev {bridge} table local")
             }
@@ -180,6 +194,12 @@ fn changes(
     // The routes to containers come first, so that the machine never answers for them.
     for new in wanted.difference(known) {
         let _ = match new {
+            Claim::Containers6(range) => {
+                writeln!(lines, "route replace {range} dev {bridge} table local")
+            }
+            Claim::Neighbour6(address) => {
+                writeln!(lines, "neigh replace proxy {address} dev {bridge}")
+            }
             Claim::Containers(range) => {
                 writeln!(
                     lines,

@@ -152,6 +152,11 @@ impl ClientAddresses {
         self.exist.load(Ordering::Relaxed)
     }
 
+    /// The rules may be gone, so they are made again.
+    pub(crate) fn doubt(&self) {
+        self.are_standing.store(false, Ordering::Relaxed);
+    }
+
     async fn unmake(&self) {
         // Errors mean that there are no rules.
         let _ = run("nft", &["delete", "table", "ip", &self.table], "").await;

@@ -23,8 +23,14 @@ const PATIENCE: Patience = Patience {
 ///
 /// # Errors
 /// If the program is missing, fails, or takes too long. If it fails, the error has the first line of its stderr.
-pub(super) async fn run(program: &str, words: &[&str], input: &str) -> io::Result<()> {
-    run_within(PATIENCE, program, words, input).await
+pub(crate) async fn run(program: &str, words: &[&str], input: &str) -> io::Result<()> {
+    run_within(PATIENCE, program, words, input).await.map(drop)
+}
+
+/// What a program prints. `line` has its name and its arguments, between spaces.
+pub(crate) async fn output(line: &str) -> io::Result<String> {
+    let words = Vec::from_iter(line.split(' '));
+    run_within(PATIENCE, words[0], &words[1..], "").await
 }
 
 async fn run_within(
@@ -32,13 +38,13 @@ async fn run_within(
     program: &str,
     words: &[&str],
     input: &str,
-) -> io::Result<()> {
+) -> io::Result<String> {
     let failure = |reason: &str| io::Error::other(format!("{program}: {reason}"));
     let mut command = Command::new(program);
     command.args(words).kill_on_drop(true);
     command
         .stdin(Stdio::piped())
-        .stdout(Stdio::null())
+        .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut child = command
         .spawn()
@@ -64,7 +70,7 @@ async fn run_within(
     };
     let output = output?;
     match output.status.success() {
-        true => written,
+        true => written.map(|()| String::from_utf8_lossy(&output.stdout).into_owned()),
         false => Err(failure(
             String::from_utf8_lossy(&output.stderr)
                 .lines()

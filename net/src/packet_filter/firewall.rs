@@ -46,6 +46,12 @@ fn changes(
         .collect()
 }
 
+/// False if iptables works, and lacks the chain.
+pub(crate) async fn is_open(chain: &str) -> bool {
+    let listed = super::commands::output("iptables --wait --list-rules INPUT").await;
+    listed.ok().is_none_or(|rules| rules.contains(chain))
+}
+
 async fn insert(program: &str, chain: &str, text: &str) -> io::Result<()> {
     run(&format!("{program}-restore"), &[WAIT, "--noflush"], text).await?;
     let from_input = ["INPUT", "--jump", chain];

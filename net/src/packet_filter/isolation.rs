@@ -7,7 +7,7 @@
 //!   `internal` networks reach nothing outside. Docker has rules for this, but before version 27 only for IPv4. So the
 //!   rules for IPv6 are here.
 //!
-//! Traffic between the nodes' containers needs no exception: the agents carry it, so the kernel never forwards it.
+//! The tunnel's own rules judge its packets.
 //!
 //! The rules stay when the agent stops, because the containers go on running.
 
@@ -111,6 +111,9 @@ fn forwarded<'a>(
     for LocalNetwork { bridge, .. } in networks {
         // With `br_netfilter`, traffic within a network comes here, too.
         let _ = writeln!(rules, "  iifname \"{bridge}\" oifname \"{bridge}\" accept");
+    }
+    for side in ["iifname", "oifname"] {
+        let _ = writeln!(rules, "  {side} \"{}*\" accept", super::TUNNEL_PREFIX);
     }
     if let Some(internal) = internal {
         let _ = writeln!(

@@ -5,12 +5,17 @@
 
 pub(crate) mod claims;
 pub(crate) mod client_addresses;
-mod commands;
+pub(crate) mod commands;
+pub(crate) mod conntrack;
+pub(crate) mod deletions;
 pub(crate) mod firewall;
 pub(crate) mod isolation;
 pub(crate) mod redirects;
 
 use std::path::Path;
+
+/// The beginning of the names of TUN devices.
+pub(crate) const TUNNEL_PREFIX: &str = "sht";
 
 /// The name of this agent's nftables tables and of its chain in iptables. It is derived from the data directory. Some
 /// tables add a suffix.

@@ -112,6 +112,12 @@ pub(crate) async fn stop(table: &str, redirects: &[Redirect]) -> io::Result<()> 
     Ok(())
 }
 
+/// Whether the rules of [`replace`] still exist.
+pub(crate) async fn are_there(table: &str) -> bool {
+    let listed = super::commands::output(&format!("nft list table ip {table}")).await;
+    listed.is_ok_and(|rules| rules.contains("redirect"))
+}
+
 fn has_six(redirects: &[Redirect]) -> bool {
     redirects.iter().any(|one| one.six.is_some())
 }

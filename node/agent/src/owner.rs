@@ -323,7 +323,15 @@ impl Owner {
             serde_json::from_slice(&request.hello).unwrap_or_default();
         tracing::info!(hostname = %hello.hostname.escape_debug(), from = %request.from, "a machine asks to join");
         let services = self.peer.placement().0.services;
-        if let Err(refusal) = hello.check_version(services.values().map(|spec| &**spec)) {
+        let has_lan_network = self
+            .view
+            .borrow()
+            .networks
+            .values()
+            .any(|one| one.spec.is_lan());
+        if let Err(refusal) =
+            hello.check_version(services.values().map(|spec| &**spec), has_lan_network)
+        {
             return request.reply.refuse(refusal);
         }
         let ticket = self.new_ticket();

@@ -68,15 +68,24 @@ pub(crate) struct CreateArgs {
     /// Subnet, such as 10.1.0.0/24; may be repeated
     #[arg(long, value_name = "SUBNET")]
     subnet: Vec<String>,
-    /// Part of the subnet; it is stored, but each node uses its own share of the whole subnet
+    /// Part of the subnet for the containers of a macvlan network
     #[arg(long, value_name = "RANGE", requires = "subnet")]
     ip_range: Vec<String>,
     /// Address of the gateway; the first gateway is for the first subnet, and so on
     #[arg(long, value_name = "ADDRESS", requires = "subnet")]
     gateway: Vec<String>,
-    /// Kind of network
+    /// Kind of network: overlay, macvlan or ipvlan
     #[arg(short, long, default_value = "overlay")]
     driver: String,
+    /// Keep only the settings of a macvlan network, on this machine
+    #[arg(long, conflicts_with_all = ["config_from", "driver", "scope"])]
+    config_only: bool,
+    /// Take each machine's settings from its network of this name
+    #[arg(long, value_name = "NAME", requires = "driver", conflicts_with_all = ["subnet", "opt"])]
+    config_from: Option<String>,
+    /// Whether a macvlan network is for services, or for containers of this machine
+    #[arg(long, value_parser = ["swarm", "local"])]
+    scope: Option<String>,
     /// Option of the driver
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
     opt: Vec<(String, String)>,
@@ -172,7 +181,7 @@ fn spec(args: CreateArgs) -> Result<Value, CliError> {
         }
         config
     });
-    Ok(json!({
+    let mut spec = json!({
         "Name": args.network,
         "Driver": args.driver,
         "EnableIPv6": args.ipv6,
@@ -182,7 +191,17 @@ fn spec(args: CreateArgs) -> Result<Value, CliError> {
         "Ingress": false,
         "Options": object(args.opt),
         "Labels": object(args.label),
-    }))
+    });
+    if args.config_only {
+        (spec["ConfigOnly"], spec["Driver"]) = (true.into(), "null".into());
+    }
+    if let Some(name) = args.config_from {
+        spec["ConfigFrom"] = json!({"Network": name});
+    }
+    if let Some(scope) = args.scope {
+        spec["Scope"] = scope.into();
+    }
+    Ok(spec)
 }
 
 fn object(pairs: Vec<(String, String)>) -> Value {

@@ -8,7 +8,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// The usual soft limit on Linux. Used if the limit can't be read.
 const ASSUMED_LIMIT: usize = 1_024;
 /// The agent raises its limit to at most this number.
-const LIMIT_MAX: u64 = 1 << 16;
+const LIMIT_MAX: u64 = 1 << 20;
 
 /// The soft limit from before [`raise`]. Empty if `raise` did not change the limit.
 static BEFORE: OnceLock<u64> = OnceLock::new();

@@ -62,6 +62,12 @@ pub struct AgentArgs {
     /// Also serve the API by TLS at this address, to people with a client certificate; Docker's usual port is 2376
     #[arg(long, value_name = "ADDR:PORT", env = "SHOAL_API_TLS")]
     pub api_tls: Option<SocketAddr>,
+    /// Maximum number of connections through published ports and websites; one service may have half [default: by the machine's memory]
+    #[arg(long, value_name = "N", env = "SHOAL_MAX_CONNECTIONS", value_parser = clap::value_parser!(u32).range(16..=500_000))]
+    pub max_connections: Option<u32>,
+    /// Carry the traffic between containers through the proxy, for a machine whose firewall forbids forwarding
+    #[arg(long, env = "SHOAL_NO_TUNNEL", value_parser = clap::builder::BoolishValueParser::new())]
+    pub no_tunnel: bool,
     /// How tasks run: as containers or as processes
     #[arg(long, value_enum, env = "SHOAL_RUNTIME", default_value_t = RuntimeChoice::Auto)]
     pub runtime: RuntimeChoice,

@@ -10,8 +10,11 @@
 //! Everything else in Go's template language is an error. An unknown name is an error, too. Only in `index` and `env`,
 //! an unknown name gives an empty text, as on Swarm.
 
+use std::sync::Arc;
+
 use shoal_host::architecture::kernel_word;
 use shoal_scheduler::spec::FileKind;
+use shoal_scheduler::{spec::ServiceSpec, task::TaskReport, view::NodeView};
 
 use super::{Launch, files::OpenFile};
 
@@ -158,4 +161,34 @@ fn quoted(text: &str) -> Result<&str, String> {
         .strip_prefix('"')
         .and_then(|text| text.strip_suffix('"'));
     inner.ok_or_else(|| format!("{text} is not a name in quotes"))
+}
+
+/// The host name that a spec gives to a task of any node. None: the engine chooses it.
+pub fn host_name(spec: &Arc<ServiceSpec>, task: &TaskReport, node: &NodeView) -> Option<String> {
+    let text = Some(&spec.container().hostname).filter(|text| !text.is_empty())?;
+    let launch = Launch {
+        task: task.id,
+        service: task.service,
+        service_name: spec.name.clone(),
+        slot: task.slot,
+        run: task.run,
+        node: node.id,
+        node_name: node.hostname.clone(),
+        spec: spec.clone(),
+        template: task.template,
+        update: 0,
+        scheduled_for: 0,
+        restarts: 0,
+        moves: 0,
+        generic: Vec::new(),
+        created_at: task.created_at,
+        fence: None,
+        neighbours: Vec::new(),
+        files: Default::default(),
+        volumes: Default::default(),
+        writers: Default::default(),
+    };
+    Template::new(&launch, &node.facts.architecture)
+        .expand(text)
+        .ok()
 }

@@ -297,6 +297,9 @@ pub(super) fn drops_raw_sockets(container: &ContainerSpec) -> bool {
 pub fn check_network(grant: &Grant, spec: &NetworkSpec) -> Result<(), String> {
     grant.check_name(&spec.name)?;
     check_labels(grant, &spec.labels, &[])?;
+    if spec.is_lan() {
+        return grant.check_permit(Permit::HostNetwork, &format!("a {} network", spec.driver));
+    }
     // The machines would route the subnet to the network, even if it is that of the LAN.
     match spec.ipam.config.is_empty() {
         true => Ok(()),

@@ -19,13 +19,13 @@ pub struct NetworkSpec {
     /// Its name.
     #[serde(deserialize_with = "null_default")]
     pub name: String,
-    /// `overlay`. Empty means the same.
+    /// `overlay`, `macvlan` or `ipvlan`. Empty means the first.
     #[serde(deserialize_with = "null_default")]
     pub driver: String,
     /// Labels.
     #[serde(deserialize_with = "null_default")]
     pub labels: BTreeMap<String, String>,
-    /// Options of the driver. They are shown to clients, but have no effect. The API warns about them.
+    /// Options of the driver. Those of an overlay network have no effect, and the API warns about them.
     #[serde(deserialize_with = "null_default")]
     pub options: BTreeMap<String, String>,
     /// Whether containers that belong to no service can be attached.
@@ -67,7 +67,7 @@ pub struct IpamConfig {
         deserialize_with = "null_default"
     )]
     pub subnet: String,
-    /// It has no effect, so the API refuses it: each node has a share of the subnet for its containers.
+    /// The part for containers. It has no effect on an overlay network, where each node has a share of the subnet.
     #[serde(
         rename = "IPRange",
         skip_serializing_if = "String::is_empty",
@@ -83,6 +83,58 @@ pub struct IpamConfig {
 }
 
 impl NetworkSpec {
+    /// The drivers that put containers on the LAN of their machine.
+    pub const LAN_DRIVERS: [&str; 2] = ["macvlan", "ipvlan"];
+    /// The option that stores Docker's `ConfigFrom`: the network of each engine that has the settings for its machine.
+    pub const CONFIG_FROM: &str = "shoal.config-from";
+    /// The option that stores Docker's `AuxiliaryAddresses`, with commas between them.
+    pub const RESERVED: &str = "shoal.reserved";
+
+    /// Reads a client's request, and moves the settings without a field of their own into the options.
+    ///
+    /// # Errors
+    /// If it is not the JSON of a network.
+    pub fn of_request(json: &[u8]) -> serde_json::Result<Self> {
+        let (mut spec, request): (Self, serde_json::Value) =
+            (serde_json::from_slice(json)?, serde_json::from_slice(json)?);
+        let pools = request["IPAM"]["Config"].as_array().into_iter().flatten();
+        let reserved = pools
+            .filter_map(|pool| pool["AuxiliaryAddresses"].as_object())
+            .flatten();
+        let reserved =
+            Vec::from_iter(reserved.filter_map(|(_, address)| address.as_str())).join(",");
+        for (option, value) in [
+            (
+                Self::CONFIG_FROM,
+                request["ConfigFrom"]["Network"]
+                    .as_str()
+                    .unwrap_or_default(),
+            ),
+            (Self::RESERVED, &reserved),
+        ] {
+            if spec.is_lan() && !value.is_empty() {
+                spec.options.insert(option.to_owned(), value.to_owned());
+            }
+        }
+        Ok(spec)
+    }
+
+    /// Whether it has one of the [`Self::LAN_DRIVERS`].
+    #[must_use]
+    pub fn is_lan(&self) -> bool {
+        Self::LAN_DRIVERS.contains(&self.driver.as_str())
+    }
+
+    /// The addresses that no container may get.
+    pub fn reserved(&self) -> impl Iterator<Item = std::net::IpAddr> {
+        let listed = self
+            .options
+            .get(Self::RESERVED)
+            .into_iter()
+            .flat_map(|all| all.split(','));
+        listed.filter_map(|address| address.parse().ok())
+    }
+
     /// The first IPv4 subnet that the user has chosen.
     #[must_use]
     pub fn subnet(&self) -> Option<Ipv4Net> {
@@ -115,11 +167,25 @@ impl NetworkSpec {
         if PREDEFINED_NETWORKS.contains(&self.name.as_str()) {
             return Err(SpecError::PredefinedNetwork(self.name.clone()));
         }
-        if !matches!(self.driver.as_str(), "" | "overlay") {
+        if let Some(name) = self.options.get(Self::CONFIG_FROM)
+            && self.is_lan()
+            && !name.bytes().all(is_fine)
+        {
+            return Err(SpecError::NetworkName(name.clone()));
+        }
+        if !matches!(self.driver.as_str(), "" | "overlay") && !self.is_lan() {
             return Err(SpecError::NetworkDriver(self.driver.clone()));
         }
         if self.labels.len() + self.options.len() > NAMES_MAX {
             return Err(SpecError::TooManyLabels(NAMES_MAX));
+        }
+        if let Some(bad) = self
+            .ipam
+            .config
+            .iter()
+            .find(|one| self.is_lan() && !is_subnet(&one.ip_range))
+        {
+            return Err(SpecError::Subnet(bad.ip_range.clone()));
         }
         let bad = self.ipam.config.iter().find(|one| !is_subnet(&one.subnet));
         match bad {
@@ -161,8 +227,8 @@ mod tests {
                 SpecError::PredefinedNetwork("host".into()),
             ),
             (
-                r#"{"Name":"a","Driver":"macvlan"}"#,
-                SpecError::NetworkDriver("macvlan".into()),
+                r#"{"Name":"a","Driver":"weave"}"#,
+                SpecError::NetworkDriver("weave".into()),
             ),
             (
                 r#"{"Name":"a","IPAM":{"Config":[{"Subnet":"10.1.0.0/33"}]}}"#,

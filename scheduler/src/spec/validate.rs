@@ -74,7 +74,7 @@ pub enum SpecError {
     PredefinedNetwork(String),
     /// The driver is not `overlay`.
     #[error(
-        "network driver {0:?} is not supported: services can only share networks of driver overlay"
+        "network driver {0:?} is not supported: services can only share networks of driver overlay, macvlan or ipvlan"
     )]
     NetworkDriver(String),
     /// The subnet is not valid.

@@ -1,6 +1,5 @@
-//! Compares ways between containers on two machines. With Shoal, the client connects to the server's own address, and
-//! to a published port of its own machine. With Docker Swarm, it connects to the server's own address on an overlay
-//! network (VXLAN, not encrypted). All containers run on the same engines.
+//! Compares ways between containers: Shoal's tunnel and its proxy, Docker Swarm's overlay network, and wireguard-go. All
+//! containers run on the same engines.
 //!
 //! The machines are network namespaces of this one, as `tests/lab` makes them. Needs root and everything that
 //! `tests/lab check` asks for.
@@ -21,12 +20,12 @@ const DEPLOYED: Duration = Duration::from_secs(60);
 /// The ports at which the servers listen in their container: iperf3 and nginx.
 const OWN: [u16; 2] = [5_201, 80];
 /// Shoal publishes them under these numbers.
-const PUBLISHED: [u16; 2] = [5_301, 5_302];
+pub(crate) const PUBLISHED: [u16; 2] = [5_301, 5_302];
 /// The name of Shoal's stack, and of Swarm's network.
 const PAIR: &str = "pair";
 
 /// A container that sleeps. The programs of the benchmark run in its network.
-struct Container {
+pub(crate) struct Container {
     pid: i32,
     address: IpAddr,
 }
@@ -43,7 +42,7 @@ impl Container {
     }
 
     /// Starts both servers. They end when the result is dropped.
-    fn serve(&self, lab: &Lab) -> [Program; 2] {
+    pub(crate) fn serve(&self, lab: &Lab) -> [Program; 2] {
         let [bulk, web] = OWN;
         let pid_file = lab.file(&format!("web-{}.pid", self.pid), "");
         let text = web_server(&web.to_string(), &pid_file.to_string_lossy());
@@ -69,7 +68,7 @@ impl Container {
 }
 
 /// Deploys a client on the first machine, and a server on the second one.
-fn deploy(lab: &Lab) -> [Container; 2] {
+pub(crate) fn deploy(lab: &Lab) -> [Container; 3] {
     let [bulk, web] = OWN;
     let [published_bulk, published_web] = PUBLISHED;
     let stack = format!(
@@ -79,6 +78,9 @@ services:
     image: {LAB_IMAGE}
     stop_grace_period: 1s
     deploy: {{placement: {{constraints: ["node.hostname==m1"]}}}}
+  neighbour:
+    image: {LAB_IMAGE}
+    deploy: {{placement: {{constraints: ["node.hostname==m2"]}}}}
   server:
     image: {LAB_IMAGE}
     stop_grace_period: 1s
@@ -87,7 +89,7 @@ services:
 "#
     );
     lab.deploy(1, PAIR, &stack);
-    ["client", "server"].map(|service| {
+    ["client", "server", "neighbour"].map(|service| {
         let service = format!("{PAIR}_{service}");
         let found = lab.wait_until_settled(&service, 1, &[1, 2], DEPLOYED);
         let (machine, name) = &found[0];
@@ -122,37 +124,79 @@ fn join_swarm(lab: &Lab) -> [Container; 2] {
 /// Prints a table with a row for each way. Each of its four measurements takes this time.
 pub(crate) fn compare(seconds: u64) {
     let Some(lab) = Lab::up(2) else { return };
-    println!(
-        "| way | Gbit/s, 1 connection | {MANY} connections | connections/s | requests/s at {MANY} connections | their median and 99th percentile |"
+    let ([client, server, neighbour], swarm, wireguard) =
+        (deploy(&lab), join_swarm(&lab), join_wireguard(&lab));
+    let _servers = [&server, &swarm[1], &wireguard[1]].map(|one| one.serve(&lab));
+    let service = sh(
+        &lab,
+        1,
+        "shoal service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}' pair_server | cut -d / -f 1",
     );
-    println!("|---|---|---|---|---|---|");
-    let [client, server] = deploy(&lab);
-    let servers = server.serve(&lab);
-    let published: IpAddr = lab.address(1).parse().expect("an address");
+    let [service, published] =
+        [service, lab.address(1)].map(|text| text.parse().expect("an address"));
     let ways = [
-        client.way_to("Shoal, published port, encrypted", published, PUBLISHED),
-        client.way_to("Shoal, own address, encrypted", server.address, OWN),
+        swarm[0].way_to("Swarm's VXLAN, unencrypted", swarm[1].address, OWN),
+        client.way_to("Shoal's tunnel", server.address, OWN),
+        client.way_to("Shoal's proxy, published port", published, PUBLISHED),
+        wireguard[0].way_to("wireguard-go", wireguard[1].address, OWN),
     ];
-    // Both orders, because other work on this machine and earlier measurements change the results.
-    for way in ways.iter().chain(ways.iter().rev()) {
-        println!("{}", row(way, seconds));
-    }
-    drop(servers);
-    let [client, server] = join_swarm(&lab);
-    let _servers = server.serve(&lab);
-    let way = client.way_to("Docker Swarm, own address", server.address, OWN);
-    println!("{}", row(&way, seconds));
+    table("two machines", &ways, seconds);
+    table(
+        "one machine",
+        &[
+            neighbour.way_to("the bare bridge", server.address, OWN),
+            neighbour.way_to("by the service's name", service, OWN),
+        ],
+        seconds,
+    );
+    crate::slow_link::insert(&lab);
+    table("100 ms, 2 % loss", &ways, seconds);
 }
 
-fn row(way: &Way, seconds: u64) -> String {
-    let figures = way.measure(seconds);
-    format!(
-        "| {} | {:.2} | {:.2} | {:.0} | {:.0} | {} |",
-        way.name,
-        figures.one,
-        figures.many,
-        figures.connections,
-        figures.requests,
-        figures.times.join(", "),
-    )
+pub(crate) fn sh(lab: &Lab, machine: usize, script: &str) -> String {
+    lab.run(&["run", &machine.to_string(), "sh", "-ec", script])
+        .ok()
+        .to_owned()
+}
+
+/// A container on a plain bridge of each machine, with wireguard-go between the bridges.
+fn join_wireguard(lab: &Lab) -> [Container; 2] {
+    let keys = [1, 2].map(|machine| sh(lab, machine, "wg genkey | tee /run/wg.key | wg pubkey"));
+    [(1, 2), (2, 1)].map(|(own, other)| { lab.engine(own, &["network", "create", "--subnet", &format!("172.29.{own}.0/24"), "plain"]).ok();
+let (key, address, range) = (&keys[other - 1], lab.address(other), format!("172.29.{other}.0/24"));
+let script = format!("wireguard-go wg0 >/dev/null 2>&1
+            wg set wg0 private-key /run/wg.key listen-port 51820 peer {key} endpoint {address}:51820 allowed-ips {range}
+            ip link set wg0 up; ip route add {range} dev wg0
+            iptables -I DOCKER-USER -i wg0 -j ACCEPT; iptables -t nat -I POSTROUTING -o wg0 -j ACCEPT");
+sh(lab, own, &script); lab.engine(own, &["run", "-d", "--name", "plain", "--network", "plain", LAB_IMAGE]).ok(); Container::of(lab, own, "plain") })
+}
+
+/// Measures the ways in turn, several times. Prints the medians, each with its ratio to the first way.
+fn table(title: &str, ways: &[Way], seconds: u64) {
+    let measure = |way: &Way| {
+        let all = way.measure(seconds);
+        [all.one * 1e3, all.many * 1e3, all.connections, all.requests]
+    };
+    let rounds = Vec::from_iter(
+        (0..crate::option("--rounds").unwrap_or(3))
+            .map(|_| Vec::from_iter(ways.iter().map(measure))),
+    );
+    let median = |way: usize, column: usize| {
+        let mut all = Vec::from_iter(rounds.iter().map(|round| round[way][column]));
+        all.sort_by(f64::total_cmp);
+        all[all.len() / 2]
+    };
+    println!(
+        "\n| {title} | Mbit/s, 1 connection | {MANY} connections | new connections/s | requests/s |\n|---|---|---|---|---|"
+    );
+    for (at, way) in ways.iter().enumerate() {
+        let cells = [0, 1, 2, 3].map(|column| {
+            format!(
+                "{:.1} ({:.2})",
+                median(at, column),
+                median(at, column) / median(0, column)
+            )
+        });
+        println!("| {} | {} |", way.name, cells.join(" | "));
+    }
 }

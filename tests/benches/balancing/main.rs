@@ -1,12 +1,14 @@
 //! Compares the cost of connections to a task: directly, through HAProxy, through nginx, through a published port on
 //! the task's own node, and through a published port on another node.
 //!
-//!     cargo build --release && cargo bench -p shoal-tests --bench balancing -- [--containers] [--seconds N]
+//!     cargo build --release && cargo bench -p shoal-tests --bench balancing -- [--containers [--rounds N] | --idle N] [--seconds N]
 //!
-//! With `--containers`, it compares ways between containers on two machines instead: see `containers.rs`.
+//! With `--containers`, it compares ways between containers on two machines instead: see `containers.rs`. For
+//! `--idle`, see `idle.rs`.
 //!
-//! Needs haproxy, nginx with its stream module, iperf3 and wrk (Debian: haproxy nginx-light libnginx-mod-stream
-//! iperf3 wrk). Clients, servers, proxies and both nodes share the processors of this machine, so compare the ratios
+//! Needs haproxy, nginx with its stream module, iperf3, wrk and WireGuard (Debian: haproxy nginx-light libnginx-mod-stream
+//! iperf3 wrk wireguard-go wireguard-tools).
+//! Clients, servers, proxies and both nodes share the processors of this machine, so compare the ratios
 //! within one run. The two nodes talk over the loopback interface.
 
 #![allow(
@@ -17,7 +19,9 @@
 
 mod clients;
 mod containers;
+mod idle;
 mod program;
+mod slow_link;
 
 use std::{
     fs,
@@ -43,7 +47,7 @@ const NGINX: [u16; 2] = [5_321, 5_322];
 
 fn main() {
     let seconds = option("--seconds").unwrap_or(5);
-    for program in ["haproxy", "nginx", "iperf3", "wrk"] {
+    for program in ["haproxy", "nginx", "iperf3", "wrk", "wireguard-go", "wg"] {
         let is_there = Command::new("sh")
             .args(["-c", &format!("command -v {program}")])
             .stdout(Stdio::null())
@@ -52,6 +56,9 @@ fn main() {
             println!("skipped: needs {program}");
             return;
         }
+    }
+    if let Some(count) = option("--idle") {
+        return idle::measure(count);
     }
     match std::env::args().any(|argument| argument == "--containers") {
         true => containers::compare(seconds),

@@ -52,8 +52,8 @@ pub(crate) fn command(container: Option<i32>, program: &str) -> Command {
 pub(crate) fn web_server(listen: &str, pid_file: &str) -> String {
     format!(
         "daemon off; worker_processes 1; pid {pid_file}; error_log /dev/null;\n\
-        events {{ worker_connections 4096; }}\n\
-        http {{ access_log off; keepalive_requests 1000000;\n\
+        events {{ worker_connections 32768; }}\n\
+        http {{ access_log off; keepalive_requests 1000000; keepalive_timeout 600;\n\
         server {{ listen {listen} backlog=4096; location / {{ return 200 \"ok\"; }} }} }}\n"
     )
 }

@@ -45,6 +45,7 @@ mod stack_files;
 mod task_addresses;
 mod tenants;
 mod top;
+mod tunnel;
 mod updating;
 mod volume_copies;
 mod volume_moves;

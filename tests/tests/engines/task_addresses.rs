@@ -122,7 +122,7 @@ fn containers_on_all_machines_reach_each_other_at_their_own_addresses() {
             client.wait_until_seen(lab, &server.address, server.machine);
         }
     }
-    only_root_has_the_address_of_another_machines_container(lab, &all);
+    no_user_has_the_address_of_another_machines_container(lab, &all);
     if has_dns {
         packets_arrive_with_the_address_of_their_sender(lab, &all[0]);
     }
@@ -147,8 +147,8 @@ fn containers_on_all_machines_reach_each_other_at_their_own_addresses() {
     lab.docker(2, &["stack", "rm", "known"]).ok();
 }
 
-/// All addresses of a network are also the machine's own. Programs without root rights can't use them towards containers.
-fn only_root_has_the_address_of_another_machines_container(lab: &Lab, all: &[Container]) {
+/// Programs of a machine can't pretend to be a container of another machine.
+fn no_user_has_the_address_of_another_machines_container(lab: &Lab, all: &[Container]) {
     if lab.run(&["run", "1", "curl", "--version"]).status != 0 {
         // The test of websites says that this machine lacks curl.
         return;
@@ -160,8 +160,8 @@ fn only_root_has_the_address_of_another_machines_container(lab: &Lab, all: &[Con
     let by_user = ["run", "1", "setpriv", "--reuid=65534"];
     let said = lab.run(&[&by_user[..], &ask].concat());
     assert!(said.out.is_empty(), "{said:?}");
-    let said = lab.run(&[&["run", "1"][..], &ask].concat());
-    assert!(said.out.contains(&far.address), "root: {said:?}");
+    let said = lab.run(&[&by_user[..], &["curl", "-s", "-m", "3", &url]].concat());
+    assert!(said.out.contains("m1"), "from its own address: {said:?}");
 }
 
 fn packets_arrive_with_the_address_of_their_sender(lab: &Lab, client: &Container) {

@@ -21,8 +21,8 @@ use super::{
     reply::Reply,
     socket::{AddressedSocket, Inbound, Received},
     table::{Delivery, FirstPacket, Key, ServicePermit, Table},
-    tracking::Tracking,
 };
+use crate::packet_filter::conntrack::Tracking;
 
 /// Pause after an error, before the next attempt.
 const PAUSE: Duration = Duration::from_millis(50);

@@ -20,7 +20,7 @@ mod served;
 mod socket;
 mod table;
 mod task_socket;
-mod tracking;
+
 mod wire;
 
 use std::{
@@ -74,7 +74,7 @@ impl Flows {
     pub(super) fn new(permits: usize) -> Self {
         let of_containers = permits / PART_OF_CONTAINERS;
         Self {
-            loads: Loads::of(usize::MAX),
+            loads: Loads::default(),
             permits_max: permits,
             permits: Arc::new(Semaphore::new(permits - of_containers)),
             permits_of_containers: Arc::new(Semaphore::new(of_containers)),

@@ -23,7 +23,7 @@ use tokio::{
 use super::event::Event;
 
 /// The maximum number of packets that wait for one flow. Further packets are dropped.
-const QUEUED: usize = 64;
+const QUEUED: usize = 1_024;
 /// A flow that was never answered is forgotten after this silence.
 pub(super) const UNANSWERED_FOR: Duration = Duration::from_secs(30);
 /// A flow that was answered is forgotten after this silence.

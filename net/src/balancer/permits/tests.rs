@@ -137,27 +137,6 @@ async fn many_clients_from_outside_leave_containers_half_of_all_connections() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_connection_to_a_node_is_closed_for_a_new_one() {
-    let permits = Permits::new(16, 16);
-    let node = NodeId::from_bytes([7; 16]);
-    let flood = many(&permits, client(1, 66), 3).await;
-    let near = connect(&permits, client(2, 1)).await.unwrap();
-    for one in &flood {
-        one.set_node(node);
-    }
-    let there = || {
-        let held = permits.held();
-        let there = held.all.values().filter(|one| one.is_leading_to(node));
-        there.count()
-    };
-    let has_room = || there() < 3;
-    assert!(permits.make_room(container(2, 1), node, has_room).await);
-    assert_eq!((there(), closed(&[near]).len()), (2, 0));
-    let never = permits.make_room(container(2, 1), node, || false);
-    assert!(!never.await, "at the end, no connection is left to close");
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_request_that_takes_much_memory_counts_as_several_connections() {
     let permits = Permits::new(64, 64);
     let mut large = Vec::new();

@@ -5,7 +5,9 @@ use std::{
     sync::Arc,
 };
 
+use shoal_membership::TaskId;
 use shoal_membership::{NetworkId, NodeId, ServiceId};
+use shoal_net::balancer::BalancerOptions;
 use shoal_net::directory::{
     AddressOwner, Backend, Directory, Network, Node, Port, PortAddresses, ProxyProtocol, Service,
     Task,
@@ -23,21 +25,24 @@ use super::{
     sites,
 };
 
-/// Returns the service directory for the current view of the cluster, and the addresses of its ports. They are
+/// Returns the service directory for the current view of the cluster, and the options that go with it. They are
 /// updated with each new view. Must be called within a tokio runtime.
 pub(crate) fn follow(
     mut view: watch::Receiver<Arc<ClusterView>>,
-) -> (
-    watch::Receiver<Arc<Directory>>,
-    watch::Receiver<PortAddresses>,
-) {
+    mut late_guests: watch::Receiver<BTreeSet<TaskId>>,
+) -> (watch::Receiver<Arc<Directory>>, BalancerOptions) {
+    let (overlays, current_overlay) = watch::channel(Arc::default());
+    let guests = late_guests.clone();
     let (addresses, current_addresses) = watch::channel(PortAddresses::new());
     let (directories, mut current) =
         watch::channel(Arc::new(Directory::empty(view.borrow().this_node)));
     let update = move |view: Arc<ClusterView>| {
         let new = Arc::new(directory(&view));
         let only = published::addresses(view.services.values(), &new.published);
+        let mut overlay = super::overlay::of(&view);
+        overlay.late_guests = guests.borrow().clone();
         directories.send_modify(|old| {
+            overlays.send_replace(Arc::new(overlay));
             *old = new;
             addresses.send_replace(only);
         });
@@ -45,12 +50,19 @@ pub(crate) fn follow(
     update(view.borrow_and_update().clone());
     current.mark_unchanged();
     tokio::spawn(async move {
-        while view.changed().await.is_ok() {
+        loop {
+            tokio::select! {
+                changed = view.changed() => if changed.is_err() { break },
+                Ok(()) = late_guests.changed() => {}
+            }
+
             let now = view.borrow_and_update().clone();
             update(now);
         }
     });
-    (current, current_addresses)
+    let mut options = BalancerOptions::default();
+    (options.addresses, options.overlay) = (Some(current_addresses), Some(current_overlay));
+    (current, options)
 }
 
 fn directory(view: &ClusterView) -> Directory {

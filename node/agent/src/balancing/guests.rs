@@ -68,6 +68,21 @@ pub(super) fn add(view: &ClusterView, directory: &mut Directory) {
             let network = view.networks.get(&guest.network);
             if network.is_some_and(|network| network.spec.attachable) {
                 guests.entry(guest.id).or_default().push(guest);
+            } else if let Some(network) = directory.networks.get_mut(&guest.network)
+                && let Some(address) = guest.address
+                && !network.closed_to.contains(&node.id)
+            {
+                // Whoever controls an engine can attach a container to any network. It gets answers, but no name.
+                let key = Backend {
+                    task: guest.id,
+                    node: node.id,
+                };
+                if !directory.tasks.contains_key(&key) {
+                    network
+                        .addresses
+                        .entry(address)
+                        .or_insert(AddressOwner::Task(key));
+                }
             }
         }
         for (task, guests) in guests {

@@ -108,7 +108,7 @@ impl Start {
         let virtual_addresses = VirtualAddresses::default();
         let certificates = watch::Sender::<Arc<Certificates>>::default();
         let known = certificates.subscribe();
-        let balancer = self.serve(&endpoint, &view, &virtual_addresses, known, &stop);
+        let balancer = self.serve(&endpoint, &view, &virtual_addresses, known, &facts, &stop);
         let mut machine = AgentInfo::of_this_machine(
             facts.hostname.clone(),
             self.args.data_dir.clone(),
@@ -313,13 +313,18 @@ impl Start {
         view: &watch::Receiver<Arc<ClusterView>>,
         virtual_addresses: &VirtualAddresses,
         certificates: watch::Receiver<Arc<Certificates>>,
+        facts: &NodeFacts,
         stop: &CancellationToken,
     ) -> Balancer {
         // `None`: this node runs only processes.
         let networks = self.engine.networks();
         let none = || watch::channel(Arc::new(LocalNetworks::without_engine())).1;
         let networks = networks.unwrap_or_else(none);
-        let (directory, port_addresses) = balancing::follow(view.clone());
+        let (directory, mut options) =
+            balancing::follow(view.clone(), self.engine.client().late_guests());
+        options.has_tunnel = balancing::has_tunnel(facts);
+        options.connections_max = self.args.max_connections.map(|number| number as usize);
+        options.memory_bytes = facts.memory_bytes.try_into().ok();
         let names = Names {
             networks: networks.clone(),
             directory: directory.clone(),
@@ -339,7 +344,7 @@ impl Start {
             certificates,
             kept_listeners: Arc::new(self.systemd.clone()),
         };
-        Balancer::start_on(settings, port_addresses, stop.child_token())
+        Balancer::start_with(settings, options, stop.child_token())
     }
 
     fn bind(&self) -> Result<(Endpoint, Inbox), String> {

@@ -189,7 +189,8 @@ fn with_engine(machine: &NodeFacts, engine: &EngineFacts) -> NodeFacts {
     facts.memory_bytes = engine.memory_bytes;
     facts.engine_version.clone_from(&engine.version);
     facts.engine_labels.clone_from(&engine.labels);
-    facts.plugins.clone_from(&engine.plugins);
+    facts.plugins.extend_from_slice(&engine.plugins);
+    facts.plugins.sort();
     facts.used_ranges.clone_from(&engine.used_ranges);
     // Resources from the agent's own options take precedence.
     for (kind, stock) in &engine.generic_resources {

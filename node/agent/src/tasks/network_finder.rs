@@ -8,6 +8,7 @@ use std::{
 };
 
 use shoal_runtime::{BoxFuture, docker::NetworkSource};
+use shoal_scheduler::task::{ServiceId, Slot};
 use shoal_scheduler::{
     task::NetworkId,
     view::{ClusterView, NetworkView},
@@ -45,6 +46,10 @@ impl NetworkSource for NetworkFinder {
             let found = timeout(LATE_MAX, arrival).await.ok()?.ok()?;
             named(&found, target)
         })
+    }
+
+    fn lan_address(&self, network: NetworkId, slot: (ServiceId, Slot)) -> Option<Ipv4Addr> {
+        self.view.get()?.borrow().lan_address(network, slot)
     }
 
     fn taken(&self, network: NetworkId) -> BTreeSet<Ipv4Addr> {

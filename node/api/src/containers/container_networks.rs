@@ -76,7 +76,7 @@ pub(crate) async fn disconnect(
     mut request: Request,
 ) -> Result<Response, ApiError> {
     if let Some(network) = shared(&handle, &id)?
-        && let Some(local) = handle.engine.networks().networks.get(&network.id)
+        && let Some(local) = &handle.engine.network(network.id)
     {
         *request.uri_mut() = path_to(local, "disconnect")?;
     }
@@ -112,7 +112,7 @@ async fn local(handle: &Handle, network: &NetworkView) -> Result<LocalNetwork, A
     let made = handle.engine.network_for_container(network).await;
     let made = made.map_err(ApiError::Engine)?;
     let mut opened = handle.opened.clone();
-    let is_open = opened.wait_for(|opened| opened.contains(&network.id));
+    let is_open = opened.wait_for(|opened| network.spec.is_lan() || opened.contains(&network.id));
     // After a timeout, the request continues. The log says why this node does not serve the network.
     let _ = timeout(OPEN_TIME_MAX, is_open).await;
     Ok(made)
@@ -133,7 +133,8 @@ async fn use_local_networks(handle: &Handle, wanted: &mut Value) -> Result<bool,
             .and_then(|name| shared(handle, name).transpose())
     {
         let local = local(handle, &network?).await?;
-        dns_servers.push((local.is_internal, local.range.gateway));
+        dns_servers
+            .push((!local.bridge.is_empty()).then_some((local.is_internal, local.range.gateway)));
         *mode = local.name.into();
     }
     let endpoints = wanted.pointer_mut("/NetworkingConfig/EndpointsConfig");
@@ -146,7 +147,9 @@ async fn use_local_networks(handle: &Handle, wanted: &mut Value) -> Result<bool,
             };
             let local = local(handle, &network).await?;
             check_address(&network.spec.name, &local, &mut endpoint)?;
-            dns_servers.push((local.is_internal, local.range.gateway));
+            dns_servers.push(
+                (!local.bridge.is_empty()).then_some((local.is_internal, local.range.gateway)),
+            );
             if let Some(endpoint) = endpoint.as_object_mut() {
                 endpoint.remove("NetworkID");
             }
@@ -160,8 +163,14 @@ async fn use_local_networks(handle: &Handle, wanted: &mut Value) -> Result<bool,
     // DNS servers of internal networks refuse external names, so they come last.
     dns_servers.sort();
     dns_servers.dedup();
-    let dns_servers: Vec<Ipv4Addr> = dns_servers.into_iter().map(|(_, server)| server).collect();
-    set_dns_servers(wanted, &dns_servers);
+    let dns_servers: Vec<Ipv4Addr> = dns_servers
+        .into_iter()
+        .flatten()
+        .map(|(_, server)| server)
+        .collect();
+    if !dns_servers.is_empty() {
+        set_dns_servers(wanted, &dns_servers);
+    }
     Ok(true)
 }
 

@@ -41,6 +41,15 @@ impl<'a> Addresses<'a> {
 
     /// The subnets of a network with their gateways, in Docker's format. Empty: they are not known here.
     pub(crate) fn subnets(&self, network: &NetworkView) -> Vec<Value> {
+        if network.spec.is_lan() {
+            return network
+                .spec
+                .ipam
+                .config
+                .iter()
+                .map(|pool| json!(pool))
+                .collect();
+        }
         let subnets = self.with_gateways(network).into_iter();
         let shown = subnets
             .map(|(subnet, gateway)| json!({ "Subnet": subnet.to_string(), "Gateway": gateway }));

@@ -177,7 +177,7 @@ pub(super) async fn create(
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let bad = |error| ApiError::Bad(format!("the network's spec can't be read: {error}"));
-    let spec: NetworkSpec = serde_json::from_str(&text).map_err(bad)?;
+    let spec = NetworkSpec::of_request(text.as_bytes()).map_err(bad)?;
     let scope: Scope = serde_json::from_str(&text).map_err(bad)?;
     let is_ours = spec.driver == "overlay" || scope.scope.as_deref() == Some("swarm");
     if !is_ours
@@ -231,7 +231,8 @@ pub(super) fn warning(spec: &NetworkSpec) -> Option<String> {
         .chain(has_range.then_some(NO_RANGE))
         .collect();
     let names = without_effect.join(", ");
-    (!names.is_empty()).then(|| format!("these options of the network have no effect: {names}"))
+    (!names.is_empty() && !spec.is_lan())
+        .then(|| format!("these options of the network have no effect: {names}"))
 }
 
 /// `DELETE /networks/{id}`
@@ -308,7 +309,7 @@ fn described(
         "Internal": spec.internal,
         "Attachable": spec.attachable,
         "Ingress": spec.ingress,
-        "ConfigFrom": { "Network": "" },
+        "ConfigFrom": { "Network": spec.options.get(NetworkSpec::CONFIG_FROM).map_or("", String::as_str) },
         "ConfigOnly": false,
         "Containers": null,
         "Options": spec.options,

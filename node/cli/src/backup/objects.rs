@@ -199,8 +199,12 @@ async fn missing_networks(
     );
     // A network that names its subnet must get it before another one does.
     missing.sort_by_key(|spec| spec::read::<NetworkSpec>(spec).ipam.config.is_empty());
-    missing
-        .iter_mut()
-        .for_each(|spec| spec["Driver"] = json!("overlay"));
+    for spec in &mut missing {
+        if spec::read::<NetworkSpec>(spec).is_lan() {
+            spec["Scope"] = json!("swarm");
+        } else {
+            spec["Driver"] = json!("overlay");
+        }
+    }
     Ok(missing)
 }

@@ -184,9 +184,11 @@ impl Asked {
                     &read(write)?,
                     &full(self.sent::<Value>()?["Name"].as_str()?),
                 )?,
-                ("POST", ["networks", "create"], kind::NETWORK) => {
-                    is_network(grant, self.sent()?, write)?
-                }
+                ("POST", ["networks", "create"], kind::NETWORK) => is_network(
+                    grant,
+                    NetworkSpec::of_request(self.sent::<Value>()?.to_string().as_bytes()).ok()?,
+                    write,
+                )?,
                 ("POST", ["secrets", ..], kind::SECRET)
                 | ("POST", ["configs", ..], kind::CONFIG) => self.is_file(grant, write)?,
                 ("POST", ["secrets" | "configs", "create"], kind::CONTENTS) => {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use serde_json::{Value as Json, json};
+use shoal_scheduler::spec::NetworkSpec;
 
 use super::{Stack, json::Object, json_map, service::DEFAULT_NETWORK, texts_by_key};
 use crate::{
@@ -108,6 +109,7 @@ impl Stack<'_> {
             "" | "bridge" => "overlay",
             driver => driver,
         };
+        let is_lan = NetworkSpec::LAN_DRIVERS.contains(&driver);
         let options = declaration
             .get("driver_opts")
             .map(|opts| json_map(texts_by_key(Some(opts))));
@@ -115,8 +117,8 @@ impl Stack<'_> {
             "Name": real_name.clone(),
             "CheckDuplicate": true,
             "Driver": driver,
-            "Scope": "",
-            "IPAM": declaration.get("ipam").map(|written| self.ipam(name, written)),
+            "Scope": if is_lan { "swarm" } else { "" },
+            "IPAM": declaration.get("ipam").map(|written| self.ipam(name, written, is_lan)),
             "Internal": declaration.is_true("internal"),
             "Attachable": declaration.is_true("attachable"),
             "Ingress": false,
@@ -136,18 +138,34 @@ impl Stack<'_> {
         }
     }
 
-    fn ipam(&mut self, network: &str, ipam: &Node) -> Json {
+    fn ipam(&mut self, network: &str, ipam: &Node, is_lan: bool) -> Json {
         let mut pools = Vec::new();
         for (index, pool) in ipam.items_of("config").iter().enumerate() {
             let mut out = Object::default();
             match pool.get("gateway") {
-                Some(gateway) if !self.dialect.is_compose() => self.report.warn(
+                Some(gateway) if !self.dialect.is_compose() && !is_lan => self.report.warn(
                     gateway.at,
                     &format!("networks.{network}.ipam.config[{index}].gateway"),
                     "ignored, as in docker stack deploy",
                 ),
                 _ => {
                     out.put("Gateway", pool.text_of("gateway"));
+                }
+            }
+            for key in ["ip_range", "aux_addresses"] {
+                match pool.get(key) {
+                    Some(value) if !is_lan => self.report.warn(
+                        value.at,
+                        &format!("networks.{network}.ipam.config[{index}].{key}"),
+                        "ignored, as in docker stack deploy",
+                    ),
+                    Some(_) if key == "ip_range" => {
+                        out.put("IPRange", pool.text_of(key));
+                    }
+                    Some(value) => {
+                        out.put("AuxiliaryAddresses", json_map(texts_by_key(Some(value))));
+                    }
+                    None => {}
                 }
             }
             pools.push(out.put("Subnet", pool.text_of("subnet")).take());

@@ -51,8 +51,8 @@ static POOL: Schema = Schema {
     fields: &[
         full("subnet", Kind::Text),
         full("gateway", Kind::Text),
-        ignored("ip_range", "ignored, as in docker stack deploy"),
-        ignored("aux_addresses", "ignored, as in docker stack deploy"),
+        full("ip_range", Kind::Text),
+        full("aux_addresses", Kind::Labels),
     ],
     required: &["subnet"],
     merge: Merge::Replace,

@@ -10,6 +10,7 @@ use bollard::{
 use shoal_net::directory::LocalNetwork;
 use shoal_scheduler::spec::KernelNamespace;
 
+use super::lan_networks::is_lan;
 use super::{error::EngineError, labels, networks, watcher::Watcher};
 
 impl Watcher {
@@ -36,7 +37,16 @@ impl Watcher {
             }
         }
         let mut endpoint = networks::endpoint(network, fixed.or_else(|| self.address_on(network)));
-        if all.first().is_some_and(|first| first.id == network.id) {
+        if is_lan(network) {
+            endpoint.aliases = Some(self.names_on(network));
+        }
+        // A chosen MAC address matters on the LAN.
+        if all
+            .iter()
+            .find(|one| is_lan(one))
+            .or(all.first())
+            .is_some_and(|first| first.id == network.id)
+        {
             endpoint.mac_address =
                 Some(self.launch.spec.extras().mac_address).filter(|mac| !mac.is_empty());
         }
@@ -44,6 +54,26 @@ impl Watcher {
             endpoint.ipam_config.get_or_insert_default().ipv6_address = Some(address.to_string());
         }
         endpoint
+    }
+
+    /// The names of the task's service on a network.
+    fn names_on(&self, network: &LocalNetwork) -> Vec<String> {
+        let targets = [
+            network.name.rsplit_once('.').unwrap_or_default().0,
+            &network.id.to_string(),
+        ];
+        let attached = self
+            .launch
+            .spec
+            .task_template
+            .networks
+            .iter()
+            .filter(|one| targets.contains(&one.target.as_str()));
+        attached
+            .flat_map(|one| &one.aliases)
+            .chain([&self.launch.service_name])
+            .cloned()
+            .collect()
     }
 
     /// A fixed address of the task whose subnet this machine could not have.

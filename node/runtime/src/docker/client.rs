@@ -1,6 +1,7 @@
 //! Requests to the local container engine that come from Shoal's API: for the engine's description, for images in
 //! registries, for networks of containers that are not tasks, and for volumes that are removed.
 
+use std::collections::BTreeSet;
 use std::{collections::HashMap, path::Path, sync::Arc, time::Duration};
 
 use bollard::{
@@ -14,8 +15,10 @@ use bollard::{
 };
 use futures_util::StreamExt;
 use serde_json::Value;
+use shoal_membership::TaskId;
 use shoal_net::directory::{LocalNetwork, LocalNetworks};
 use shoal_scheduler::{task::NetworkId, view::NetworkView};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::{Credentials, error::EngineError, labels, other_containers, watcher, watchers::Shared};
@@ -162,6 +165,23 @@ impl EngineClient {
         shared.map_or_else(Arc::default, |shared| {
             shared.networks.watch().borrow().clone()
         })
+    }
+
+    /// A network of services as this engine has it. A macvlan network has no bridge.
+    #[must_use]
+    pub fn network(&self, id: NetworkId) -> Option<LocalNetwork> {
+        let lan = self.0.as_ref()?.networks.lans.borrow().get(&id).cloned();
+        lan.or_else(|| self.networks().networks.get(&id).cloned())
+    }
+
+    /// The containers that were connected to a network of services after they were created.
+    #[must_use]
+    pub fn late_guests(&self) -> watch::Receiver<BTreeSet<TaskId>> {
+        let shared = self.0.as_ref();
+        shared.map_or_else(
+            || watch::Sender::default().subscribe(),
+            |shared| shared.networks.late_guests.subscribe(),
+        )
     }
 
     /// Finds or creates a service's network on this engine, for a container that is not a task. The container is

@@ -17,6 +17,7 @@ use shoal_scheduler::{
     },
 };
 
+use super::lan_networks::is_lan;
 use super::{extras, labels, mounts, security, unfit::Unfit};
 use crate::{
     Launch,
@@ -204,12 +205,17 @@ fn gpu_request(gpus: Gpus) -> DeviceRequest {
 /// outside. Without networks, nothing changes.
 pub(super) fn attach(body: &mut ContainerCreateBody, networks: &[LocalNetwork]) {
     let mut all = networks.iter();
-    let outer = all.clone().find(|network| !network.is_internal);
+    let outer = all
+        .clone()
+        .find(|network| !network.is_internal && !is_lan(network));
     let Some(first) = all.next() else {
         return;
     };
     let host = body.host_config.get_or_insert_default();
     host.network_mode = Some(first.name.clone());
+    if is_lan(first) {
+        return;
+    }
     let of_spec = host.dns.take();
     let this_node = outer.unwrap_or(first).range.gateway;
     host.dns = Some(resolvers::of_container(&[this_node], of_spec));

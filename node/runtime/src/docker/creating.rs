@@ -17,6 +17,7 @@ use shoal_net::directory::LocalNetwork;
 use shoal_scheduler::view::NetworkView;
 use tokio::time::sleep;
 
+use super::lan_networks::is_lan;
 use super::{
     config,
     config::Container,
@@ -111,6 +112,8 @@ impl Watcher {
         for network in wanted.values() {
             made.push(self.network(network).await?);
         }
+        // This machine reaches the container only over a bridge, so that comes first.
+        made.sort_by_key(is_lan);
         Ok(made)
     }
 
@@ -278,6 +281,11 @@ impl Watcher {
     /// The address that a task gets on a network. Returns `None` if the engine chooses it.
     pub(super) fn address_on(&self, network: &LocalNetwork) -> Option<Ipv4Addr> {
         let shared = &self.shared;
+        if is_lan(network) {
+            return shared
+                .network_source
+                .lan_address(network.id, (self.launch.service, self.launch.slot));
+        }
         let mut taken = shared.network_source.taken(network.id);
         let local = shared.networks.watch().borrow().clone();
         let here = local.tasks.values();
@@ -289,7 +297,10 @@ impl Watcher {
     async fn change_addresses(&self, docker: &Docker, container: &str, networks: &[LocalNetwork]) {
         tracing::info!(task = %self.task(), "another container has the address of a task: the task gets a new address");
         self.shared.networks.given.free(self.task());
-        for network in networks.iter().filter(|network| network.is_shared) {
+        for network in networks
+            .iter()
+            .filter(|network| network.is_shared || is_lan(network))
+        {
             let endpoint = self.endpoint_on(network, networks);
             networks::disconnect(docker, network, container).await;
             if let Err(trouble) = networks::connect(docker, network, container, endpoint).await {

@@ -155,13 +155,19 @@ pub(super) async fn clear_networks(shared: Arc<Shared>) {
 /// Keeps the list of containers that people run by hand on the networks of services up to date. Runs until the runtime
 /// is dropped.
 pub(super) async fn follow_guests(shared: Arc<Shared>) {
+    let mut late = super::late_guests::LateGuests::default();
     loop {
         shared.guests_changed.notified().await;
         sleep(GUESTS_PAUSE).await;
         let docker = shared.engine.up().await;
         let known = shared.networks.watch().borrow().clone();
         match guests(&docker, &known.networks).await {
-            Ok(guests) => shared.networks.set_guests(guests),
+            Ok(guests) => {
+                shared.networks.set_guests(guests);
+                let known = shared.networks.watch().borrow().clone();
+                late.update(&docker, &known, &shared.networks.late_guests)
+                    .await;
+            }
             Err(trouble) => {
                 let error = trouble.message();
                 tracing::debug!(%error, "can't list the containers on shared networks");

@@ -22,12 +22,15 @@ use bollard::{
 };
 use ipnet::{Ipv4Net, Ipv6Net};
 use shoal_net::directory::{LocalNetwork, LocalNetworks, Range, Range6};
+use shoal_scheduler::spec::NetworkSpec;
+use shoal_scheduler::task::{ServiceId, Slot};
 use shoal_scheduler::{
     task::{NetworkId, TaskAddress, TaskId},
     view::NetworkView,
 };
 use tokio::sync::{Mutex, watch};
 
+use super::lan_networks::{self, is_lan};
 use super::{
     container_addresses,
     error::EngineError,
@@ -46,6 +49,11 @@ pub trait NetworkSource: Send + Sync {
 
     /// The addresses on a network that containers in the whole cluster have, as far as this node knows.
     fn taken(&self, network: NetworkId) -> BTreeSet<Ipv4Addr>;
+
+    /// The address for a new task of a slot on a macvlan network. None: the engine chooses it.
+    fn lan_address(&self, _network: NetworkId, _slot: (ServiceId, Slot)) -> Option<Ipv4Addr> {
+        None
+    }
 }
 
 /// Creates and removes networks, one at a time.
@@ -56,11 +64,23 @@ pub(super) struct Networks {
     pub(super) promised: Promises,
     pub(super) given: GivenAddresses,
     known: watch::Sender<Arc<LocalNetworks>>,
+    /// The networks without a bridge. The data path does not know them.
+    pub(super) lans: watch::Sender<BTreeMap<NetworkId, LocalNetwork>>,
+    pub(super) late_guests: watch::Sender<BTreeSet<TaskId>>,
 }
 
 impl Networks {
     pub(super) fn watch(&self) -> watch::Receiver<Arc<LocalNetworks>> {
         self.known.subscribe()
+    }
+
+    fn set_lans_aside(
+        &self,
+        all: BTreeMap<NetworkId, LocalNetwork>,
+    ) -> BTreeMap<NetworkId, LocalNetwork> {
+        let (lans, bridges) = all.into_iter().partition(|(_, one)| is_lan(one));
+        self.lans.send_replace(lans);
+        bridges
     }
 
     fn change(&self, change: impl FnOnce(&mut LocalNetworks)) {
@@ -80,7 +100,7 @@ impl Networks {
         let routes = used_ranges::routed_otherwise();
         let mut warnings = Vec::new();
         self.change(|known| {
-            known.networks = there;
+            known.networks = self.set_lans_aside(there);
             known.engine_starts += 1;
             warnings = used_ranges::give_way(known, &routes);
         });
@@ -114,7 +134,7 @@ impl Networks {
                 there.remove(&id);
             }
         }
-        self.change(|known| known.networks = there);
+        self.change(|known| known.networks = self.set_lans_aside(there));
         Ok(())
     }
 
@@ -145,8 +165,33 @@ impl Networks {
         let found = list(docker, owner, Some(wanted.id)).await?;
         let network = match found.into_values().next() {
             Some(network) => network,
+            None if wanted.spec.is_lan() => {
+                if lan_networks::create(docker, owner, wanted).await.is_err() {
+                    // A network that was removed a moment ago may still hold the interface or the subnet.
+                    for other in list(docker, owner, None)
+                        .await?
+                        .into_values()
+                        .filter(is_lan)
+                    {
+                        remove_unused(docker, owner, &other.name).await;
+                    }
+                    lan_networks::create(docker, owner, wanted).await?;
+                }
+                let made = list(docker, owner, Some(wanted.id))
+                    .await?
+                    .into_values()
+                    .next();
+                made.ok_or_else(|| {
+                    EngineError::Refused(format!("network {} has no IPv4 subnet", wanted.spec.name))
+                })?
+            }
             None => new_network::create(docker, owner, wanted).await?,
         };
+        if is_lan(&network) {
+            self.lans
+                .send_modify(|lans| drop(lans.insert(network.id, network.clone())));
+            return Ok(network);
+        }
         self.change(|known| {
             known.networks.insert(network.id, network.clone());
         });
@@ -159,6 +204,10 @@ impl Networks {
         let addresses = container_addresses::addresses(&known.networks, Some(found)).into_iter();
         addresses
             .filter(|(network, _)| known.networks[network].is_shared)
+            .chain(container_addresses::addresses(
+                &self.lans.borrow(),
+                Some(found),
+            ))
             .map(|(network, address)| TaskAddress { network, address })
             .collect()
     }
@@ -168,9 +217,11 @@ impl Networks {
         self.change(|known| {
             for gone in std::mem::take(&mut known.guests).into_keys() {
                 known.tasks.remove(&gone);
+                known.tasks6.remove(&gone);
             }
             for guest in guests {
                 known.tasks.insert(guest.id, guest.addresses);
+                set(&mut known.tasks6, guest.id, guest.addresses6);
                 known.guests.insert(guest.id, guest.name);
             }
         });
@@ -271,8 +322,14 @@ async fn list(
         let labels = network.labels.as_ref()?;
         let label = labels.get(NETWORK)?;
         let configs = network.ipam?.config?;
-        let (subnet, gateway) = configs.iter().find_map(parsed::<Ipv4Net, Ipv4Addr>)?;
-        let six = configs.iter().find_map(parsed::<Ipv6Net, Ipv6Addr>);
+        let is_lan =
+            NetworkSpec::LAN_DRIVERS.contains(&network.driver.as_deref().unwrap_or_default());
+        let (subnet, gateway) = configs
+            .iter()
+            .find_map(|pool| parsed::<Ipv4Net, _>(pool, is_lan.then_some(Ipv4Addr::UNSPECIFIED)))?;
+        let six = configs
+            .iter()
+            .find_map(|pool| parsed::<Ipv6Net, _>(pool, is_lan.then_some(Ipv6Addr::UNSPECIFIED)));
         let six = six.filter(|_| network.enable_ipv6 == Some(true));
         let share = labels.get(SHARE);
         let share = share.and_then(|share| ranges::shared(subnet, gateway, share.parse().ok()?));
@@ -284,7 +341,11 @@ async fn list(
             id: label.parse().ok()?,
             name: network.name?,
             engine_id: network.id?,
-            bridge: network.options?.get(BRIDGE_NAME)?.clone(),
+            bridge: if is_lan {
+                String::new()
+            } else {
+                network.options?.get(BRIDGE_NAME)?.clone()
+            },
             range: share.unwrap_or(alone),
             is_shared: share.is_some(),
             trouble: labels.get(TROUBLE).cloned().unwrap_or_default(),
@@ -297,11 +358,16 @@ async fn list(
 }
 
 /// Parses a subnet and its gateway. `None` if one of them is missing, or has another IP version than `S` and `G`.
-fn parsed<S: FromStr, G: FromStr>(config: &IpamConfig) -> Option<(S, G)> {
+fn parsed<S: FromStr, G: FromStr>(config: &IpamConfig, default: Option<G>) -> Option<(S, G)> {
     let subnet = config.subnet.as_ref()?.parse().ok()?;
     // Some engines append the length of the prefix.
-    let gateway = config.gateway.as_ref()?.split('/').next()?;
-    Some((subnet, gateway.parse().ok()?))
+    let gateway = config
+        .gateway
+        .as_deref()
+        .unwrap_or_default()
+        .split('/')
+        .next()?;
+    Some((subnet, gateway.parse().ok().or(default)?))
 }
 
 /// Removes a network if nothing is attached to it. Returns whether it is gone.

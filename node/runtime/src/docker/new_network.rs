@@ -91,8 +91,7 @@ pub(super) async fn create(
         let mut network = LocalNetwork {
             id: wanted.id,
             engine_id: String::new(),
-            // Two agents may share an engine, and each has its own networks.
-            name: format!("{name}.{:.6}{:.4}", wanted.id.to_string(), owner),
+            name: name_on_engine(owner, wanted),
             bridge: format!("{BRIDGE}{:012x}", seed >> 16),
             range,
             is_shared,
@@ -256,6 +255,15 @@ fn hash(owner: &str, id: NetworkId) -> u64 {
     let mut bytes = [0; 8];
     hash.finalize_xof().fill(&mut bytes);
     u64::from_le_bytes(bytes)
+}
+
+/// Two agents may share an engine, and each has its own networks.
+pub(super) fn name_on_engine(owner: &str, network: &NetworkView) -> String {
+    format!(
+        "{}.{:.6}{owner:.4}",
+        network.spec.name,
+        network.id.to_string()
+    )
 }
 
 #[cfg(test)]

@@ -135,10 +135,15 @@ pub(super) fn address(found: &ContainerInspectResponse) -> Option<IpAddr> {
         return Some(Ipv4Addr::LOCALHOST.into());
     }
     let networks = found.network_settings.as_ref()?.networks.as_ref()?;
-    let addresses = networks.values().flat_map(|network| {
-        let both = [&network.ip_address, &network.global_ipv6_address];
-        both.into_iter().flatten()
-    });
+    // The first network has priority: a machine does not reach its own containers on a macvlan network.
+    let first = mode.and_then(|name| networks.get(name));
+    let addresses = first
+        .into_iter()
+        .chain(networks.values())
+        .flat_map(|network| {
+            let both = [&network.ip_address, &network.global_ipv6_address];
+            both.into_iter().flatten()
+        });
     addresses.filter_map(|text| text.parse().ok()).next()
 }
 

@@ -127,6 +127,7 @@ pub(super) struct FoundGuest {
     pub(super) id: TaskId,
     pub(super) name: String,
     pub(super) addresses: BTreeMap<NetworkId, Ipv4Addr>,
+    pub(super) addresses6: BTreeMap<NetworkId, std::net::Ipv6Addr>,
 }
 
 /// The running containers on these networks that belong to no task of any agent.
@@ -171,6 +172,20 @@ fn guest(
         id: TaskId(u128::from_str_radix(id.get(..32)?, 16).ok()?),
         name: name.unwrap_or_default().to_owned(),
         addresses,
+        addresses6: networks
+            .values()
+            .filter_map(|network| {
+                Some((
+                    network.id,
+                    there
+                        .get(&network.name)?
+                        .global_ipv6_address
+                        .as_ref()?
+                        .parse()
+                        .ok()?,
+                ))
+            })
+            .collect(),
     })
 }
 
@@ -205,6 +220,7 @@ mod tests {
             guest(serde_json::from_value(text).unwrap(), &networks)
         };
         let shell = FoundGuest {
+            addresses6: BTreeMap::new(),
             id: TaskId(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef),
             name: "shell".into(),
             addresses: [(NetworkId(1), Ipv4Addr::new(10, 5, 3, 2))].into(),

@@ -37,6 +37,9 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
 pub(super) const RETRY_MAX: Duration = Duration::from_secs(10);
 /// If a container still runs this long after its grace period, the engine is asked again to stop it.
 const STOP_MARGIN: Duration = Duration::from_secs(30);
+/// Time for other machines to stop sending clients to a task, because their kernels try no other one. A task whose successor
+/// waits for its data or its lease stops at once.
+const LAST_CLIENTS: Duration = Duration::from_millis(500);
 /// Within this time after a container has ended, `docker restart` begins to start it again. Then the task goes on.
 const RESTART_GAP: Duration = Duration::from_secs(1);
 
@@ -335,7 +338,19 @@ impl Watcher {
         let (container, task) = (container.to_owned(), self.task());
         let patience = self.launch.spec.container().stop_grace() + STOP_MARGIN;
         let (look, hooks) = (self.look.clone(), self.launch.spec.extras().pre_stop);
+        let spec = &self.launch.spec;
+        let is_balanced = !super::config::own_networks(spec).is_empty()
+            && !spec.mode.is_job()
+            && !spec.is_singleton()
+            && !spec
+                .container()
+                .mounts
+                .iter()
+                .any(|mount| mount.is_local_data());
         AbortOnDropHandle::new(tokio::spawn(async move {
+            if is_balanced {
+                sleep(LAST_CLIENTS).await;
+            }
             super::hooks::run_before_stop(&docker, &container, hooks).await;
             let docker = docker.with_timeout(patience);
             let stopped = docker

@@ -11,6 +11,10 @@ pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderEr
         Some(label) => (1, label),
         None => return Ok(()),
     };
+    require(desired, level, what)
+}
+
+pub(super) fn require(desired: &Desired, level: u32, what: &str) -> Result<(), OrderError> {
     let facts = desired.catalog.roster().values().map(|node| &node.facts);
     let behind: Vec<&str> = facts
         .filter(|facts| facts.lacks_level(level))

@@ -26,6 +26,13 @@ pub(super) fn draft_network(
     mut spec: NetworkSpec,
 ) -> Result<Draft, OrderError> {
     spec.validate()?;
+    if spec.is_lan() {
+        super::features::require(
+            desired,
+            ServiceSpec::EXTRAS_LEVEL,
+            &format!("the driver {}", spec.driver),
+        )?;
+    }
     let key = Key::of(kind::NETWORK, spec.name.clone());
     if desired.registry.read(&key).is_some() {
         return Err(OrderError::NetworkTaken(spec.name));
@@ -36,10 +43,10 @@ pub(super) fn draft_network(
     let id = NetworkId(u128::from_le_bytes(out.rng.random()));
     let created_at = u64::try_from(clock.now.wall.as_millis()).unwrap_or(u64::MAX);
     let subnet = match spec.subnet() {
-        Some(_) => None,
-        None => desired.free_subnet(id),
+        None if !spec.is_lan() => desired.free_subnet(id),
+        _ => None,
     };
-    let warning = warning(desired, spec.subnet().or(subnet));
+    let warning = warning(desired, spec.subnet().or(subnet)).filter(|_| !spec.is_lan());
     let record = NetworkRecord {
         id,
         created_at,

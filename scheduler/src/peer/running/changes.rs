@@ -207,13 +207,13 @@ fn state_to_report(found: TaskState, was_stopping: bool) -> TaskState {
 }
 
 /// A task counts as `Starting` as soon as its runtime has it. This adds what the runtime reports until the task runs: how far
-/// its image is, and then its container. Returns whether the report has changed.
+/// its image is, and then its container and addresses. Returns whether the report has changed.
 fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
     let is_under_way = |state| matches!(state, TaskState::Preparing | TaskState::Starting);
     if !is_under_way(report.state) || !is_under_way(change.state) {
         return false;
     }
-    let before = (report.message.clone(), report.container.clone());
+    let before = report.clone();
     if change.remark.starts_with(FETCHING) {
         report.message = format!("preparing; {}", change.remark);
     } else if report.message.contains(FETCHING) {
@@ -221,8 +221,9 @@ fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
     }
     if !change.container.is_empty() {
         report.container.clone_from(&change.container);
+        report.addresses.clone_from(&change.addresses);
     }
-    (&report.message, &report.container) != (&before.0, &before.1)
+    *report != before
 }
 
 /// Copies what is known about the task's process or container to its report.

@@ -371,3 +371,25 @@ fn slots_that_a_paused_update_has_added_get_the_new_version() {
     let expected = [(Slot::Number(1), "web:1"), (Slot::Number(2), "web:2")];
     assert_eq!(images, BTreeMap::from(expected));
 }
+
+#[test]
+fn a_task_reports_its_addresses_before_it_is_healthy() {
+    let (mut running, mut known, mut out) = owner_of_web("");
+    known.life.is_settled = true;
+    running.poll(&mut known, &mut out);
+    let id = known.tasks.own.live().next().unwrap().report.id;
+    let addresses = vec![crate::task::TaskAddress {
+        network: shoal_membership::NetworkId(1),
+        address: [10, 0, 0, 2].into(),
+    }];
+    let starting = TaskChange {
+        container: "c".into(),
+        addresses: addresses.clone(),
+        ..change(id, TaskState::Starting)
+    };
+    running.task_changed(&mut known, &mut out, starting);
+    assert_eq!(
+        known.tasks.own.live().next().unwrap().report.addresses,
+        addresses
+    );
+}

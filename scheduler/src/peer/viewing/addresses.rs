@@ -31,6 +31,8 @@ struct Divided {
     numbers: BTreeMap<u32, BTreeMap<NodeId, u32>>,
     /// The fixed addresses, each with its service.
     fixed: BTreeMap<TaskAddress, ServiceId>,
+    /// The subnets of macvlan networks.
+    lans: BTreeMap<NetworkId, Ipv4Net>,
 }
 
 impl Divided {
@@ -44,6 +46,7 @@ impl Divided {
         Self {
             numbers: numbers.collect(),
             fixed: BTreeMap::new(),
+            lans: BTreeMap::new(),
             layouts,
         }
     }
@@ -58,6 +61,10 @@ impl Divided {
     fn is_possible(&self, one: &TaskAddress) -> bool {
         let layout = self.layouts.get(&one.network);
         layout.is_some_and(|layout| layout.is_for_containers(one.address))
+            || self
+                .lans
+                .get(&one.network)
+                .is_some_and(|subnet| subnet.contains(&one.address))
     }
 }
 
@@ -66,6 +73,11 @@ pub(in crate::peer) fn fill_in(desired: &Desired, view: &mut ClusterView) {
     let subnets = desired.subnets();
     let mut divided = Divided::of(&subnets, &desired.by_admission());
     for network in view.networks.values_mut() {
+        if network.spec.is_lan() {
+            divided
+                .lans
+                .extend(network.spec.subnet().map(|subnet| (network.id, subnet)));
+        }
         network.subnet = subnets.get(&network.id).copied();
         network.subnet6 = network
             .subnet

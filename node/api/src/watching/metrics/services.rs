@@ -98,6 +98,20 @@ pub(super) fn add(text: &mut Text, handle: &Handle, view: &ClusterView, reading:
         .iter()
         .map(|service| (service.id, service.spec.name.clone()));
     balancer(text, &handle.traffic.snapshot(named));
+    let node = handle.traffic.of_node();
+    text.one(
+        "shoal_balancer_closed_at_limit_total",
+        "Connections that were closed to make room for others.",
+        node.closed_at_limit as f64,
+    );
+    text.by(
+        "shoal_tunnel_packets_total",
+        "Packets between containers of different machines, by what became of them.",
+        "outcome",
+        node.packets
+            .iter()
+            .map(|(outcome, count)| (*outcome, *count as f64)),
+    );
 }
 
 fn states(text: &mut Text, view: &ClusterView, services: &[&ServiceView]) {

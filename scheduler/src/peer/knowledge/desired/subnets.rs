@@ -25,15 +25,20 @@ impl Desired {
 
     /// The subnet of each network. A network has none if its user chose one that another network has.
     pub(crate) fn subnets(&self) -> BTreeMap<NetworkId, Ipv4Net> {
-        let networks = self.catalog.networks().values().map(|record| {
-            let named = record.spec.subnet();
-            NetworkRange {
-                created_at: record.created_at,
-                network: record.id,
-                subnet: named.or(record.subnet),
-                is_named: named.is_some(),
-            }
-        });
+        let networks = self
+            .catalog
+            .networks()
+            .values()
+            .filter(|record| !record.spec.is_lan())
+            .map(|record| {
+                let named = record.spec.subnet();
+                NetworkRange {
+                    created_at: record.created_at,
+                    network: record.id,
+                    subnet: named.or(record.subnet),
+                    is_named: named.is_some(),
+                }
+            });
         addressing::subnets(&self.pools(), &networks.collect())
     }
 

@@ -1,5 +1,4 @@
-//! Finds the address to which a packet was sent before nftables rules redirected it. Linux's connection tracking knows
-//! this address.
+//! Linux's connection tracking. It knows the address to which a packet was sent before nftables rules changed it.
 //!
 //! A TCP socket knows the original address itself (`SO_ORIGINAL_DST`); a UDP socket does not. So the agent asks the
 //! kernel once for each flow, over netlink (`linux/netfilter/nfnetlink_conntrack.h`). The question names the addresses
@@ -9,6 +8,8 @@
 //!
 //! With `tproxy` rules, no request would be necessary. But the kernel forgets the decision of such a rule if bridged
 //! packets pass the firewall (`bridge-nf-call-iptables`, which Docker turns on).
+
+pub(crate) mod forgetting;
 
 use std::{
     io,
@@ -54,14 +55,14 @@ const ANSWER_TIME_MAX_MS: i64 = 100;
 
 /// A netlink socket for requests to connection tracking.
 #[derive(Debug)]
-pub(super) struct Tracking(Mutex<OwnedFd>);
+pub(crate) struct Tracking(Mutex<OwnedFd>);
 
 impl Tracking {
     /// Opens the socket, and tests it with one request.
     ///
     /// # Errors
     /// If the kernel tracks no connections, or does not allow this process to ask.
-    pub(super) fn open() -> io::Result<Self> {
+    pub(crate) fn open() -> io::Result<Self> {
         let socket = socket(
             AddressFamily::Netlink,
             SockType::Raw,
@@ -86,7 +87,7 @@ impl Tracking {
     ///
     /// # Errors
     /// If the kernel does not know.
-    pub(super) fn original(&self, from: SocketAddr, own: SocketAddr) -> io::Result<SocketAddr> {
+    pub(crate) fn original(&self, from: SocketAddr, own: SocketAddr) -> io::Result<SocketAddr> {
         let mut answer = [0; 2_048];
         let size = {
             // A panic can't leave the data half changed, so a poisoned lock is safe to use.
@@ -129,13 +130,21 @@ fn question(from: SocketAddr, own: SocketAddr) -> Vec<u8> {
         attribute(TUPLE_IP | NESTED, &addresses.concat()),
         attribute(TUPLE_PROTOCOL | NESTED, &ports.concat()),
     ];
-    let tuple = attribute(REPLY | NESTED, &tuple.concat());
+    request(
+        GET,
+        REQUEST,
+        u8::try_from(family as i32).unwrap_or_default(),
+        &attribute(REPLY | NESTED, &tuple.concat()),
+    )
+}
+
+fn request(kind: u16, flags: u16, family: u8, tuple: &[u8]) -> Vec<u8> {
     let length = u32::try_from(HEAD + NETFILTER_HEAD + tuple.len()).unwrap_or(u32::MAX);
     let mut message = length.to_ne_bytes().to_vec();
-    message.extend([GET.to_ne_bytes(), REQUEST.to_ne_bytes()].concat());
+    message.extend([kind.to_ne_bytes(), flags.to_ne_bytes()].concat());
     // Sequence number and sender. They can be 0, because there is one request at a time.
     message.extend([0; 8]);
-    message.extend([u8::try_from(family as i32).unwrap_or_default(), 0, 0, 0]);
+    message.extend([family, 0, 0, 0]);
     message.extend(tuple);
     message
 }

@@ -1,0 +1,136 @@
+//! Congestion control: Cubic, which for the tunnel overlooks occasional losses.
+//!
+//! TCP inside the tunnel slows down at a loss by itself. If QUIC did so too, all connections together would get less than
+//! one of them gets on the bare link. But a flood of UDP must not crowd out probes and leases. So the tunnel slows down when
+//! losses are frequent, or when a queue builds up.
+
+use std::{
+    any::Any,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use quinn::congestion::{Controller, ControllerFactory, CubicConfig};
+use quinn_proto::RttEstimator;
+
+/// The share of lost bytes above which losses mean congestion.
+const LOSS_TOLERATED: f64 = 0.06;
+/// The share is that of about this many recent bytes.
+const LOSS_MEMORY: f64 = 256_000.0;
+const QUEUE_DELAY_MAX: Duration = Duration::from_millis(100);
+
+pub(crate) struct Factory;
+
+impl ControllerFactory for Factory {
+    fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
+        Box::new(Congestion {
+            cubic: Arc::new(CubicConfig::default()).build(now, mtu),
+            is_tunnel: Arc::default(),
+            loss: 0.0,
+        })
+    }
+}
+
+struct Congestion {
+    cubic: Box<dyn Controller>,
+    /// QUIC creates the controller before the handshake has told the connection's class, and later hands out only clones.
+    is_tunnel: Arc<AtomicBool>,
+    loss: f64,
+}
+
+/// Marks the controller of a tunnel, and returns its window in bytes. Each new path has a new controller.
+pub(crate) fn mark_tunnel(controller: Box<dyn Controller>) -> u64 {
+    let window = controller.window();
+    if let Ok(own) = controller.into_any().downcast::<Congestion>() {
+        own.is_tunnel.store(true, Ordering::Relaxed);
+    }
+    window
+}
+
+impl Congestion {
+    fn record(&mut self, bytes: u64, are_lost: bool) {
+        self.loss += (f64::from(are_lost) - self.loss) * (bytes as f64 / LOSS_MEMORY).min(1.0);
+    }
+
+    fn is_tunnel(&self) -> bool {
+        self.is_tunnel.load(Ordering::Relaxed)
+    }
+}
+
+impl Controller for Congestion {
+    fn on_ack(
+        &mut self,
+        now: Instant,
+        sent: Instant,
+        bytes: u64,
+        app_limited: bool,
+        rtt: &RttEstimator,
+    ) {
+        self.record(bytes, false);
+        if self.is_tunnel()
+            && !app_limited
+            && rtt.get() > rtt.min() + QUEUE_DELAY_MAX.max(rtt.min())
+        {
+            self.cubic.on_congestion_event(now, sent, false, 0);
+        } else {
+            self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
+        }
+    }
+
+    fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost: u64) {
+        self.record(lost, true);
+        // Without lost bytes, a router has reported congestion (ECN).
+        if !self.is_tunnel() || is_persistent || lost == 0 || self.loss > LOSS_TOLERATED {
+            self.cubic
+                .on_congestion_event(now, sent, is_persistent, lost);
+        }
+    }
+
+    fn on_mtu_update(&mut self, mtu: u16) {
+        self.cubic.on_mtu_update(mtu);
+    }
+
+    fn window(&self) -> u64 {
+        self.cubic.window()
+    }
+
+    fn initial_window(&self) -> u64 {
+        self.cubic.initial_window()
+    }
+
+    fn clone_box(&self) -> Box<dyn Controller> {
+        Box::new(Self {
+            cubic: self.cubic.clone_box(),
+            is_tunnel: self.is_tunnel.clone(),
+            loss: self.loss,
+        })
+    }
+
+    fn into_any(self: Box<Self>) -> Box<dyn Any> {
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tunnel_slows_down_only_at_frequent_losses() {
+        let slows_down = |is_tunnel, packets: u64| {
+            let now = Instant::now();
+            let mut controller = Arc::new(Factory).build(now, 1_200);
+            if is_tunnel {
+                mark_tunnel(controller.clone_box());
+            }
+            controller.on_congestion_event(now, now, false, packets * 1_200);
+            controller.window() < controller.initial_window()
+        };
+        assert!(slows_down(false, 1));
+        assert!(!slows_down(true, 4));
+        assert!(slows_down(true, 20));
+    }
+}
