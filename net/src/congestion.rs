@@ -26,11 +26,7 @@ pub(crate) struct Factory;
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        Box::new(Congestion {
-            cubic: Arc::new(CubicConfig::default()).build(now, mtu),
-            is_tunnel: Arc::default(),
-            loss: 0.0,
-        })
+        Box::new(Congestion::new(now, mtu))
     }
 }
 
@@ -39,6 +35,9 @@ struct Congestion {
     /// QUIC creates the controller before the handshake has told the connection's class, and later hands out only clones.
     is_tunnel: Arc<AtomicBool>,
     loss: f64,
+    /// The round trip without a queue.
+    base: Duration,
+    mtu: u16,
 }
 
 /// Marks the controller of a tunnel, and returns its window in bytes. Each new path has a new controller.
@@ -50,7 +49,35 @@ pub(crate) fn mark_tunnel(controller: Box<dyn Controller>) -> u64 {
     window
 }
 
+fn cubic(now: Instant, mtu: u16) -> Box<dyn Controller> {
+    Arc::new(CubicConfig::default()).build(now, mtu)
+}
+
 impl Congestion {
+    fn new(now: Instant, mtu: u16) -> Self {
+        Self {
+            cubic: cubic(now, mtu),
+            is_tunnel: Arc::default(),
+            loss: 0.0,
+            base: Duration::MAX,
+            mtu,
+        }
+    }
+
+    /// Slows down if a round trip shows a queue. Returns whether it does.
+    fn drain_queue(&mut self, now: Instant, sent: Instant, round_trip: Duration) -> bool {
+        if round_trip.saturating_sub(self.base) <= QUEUE_DELAY_MAX.max(self.base) {
+            return false;
+        }
+        if self.window() < 3 * u64::from(self.mtu) {
+            // So few packets make no queue: the path has become longer.
+            (self.base, self.cubic) = (round_trip, cubic(now, self.mtu));
+        } else {
+            self.cubic.on_congestion_event(now, sent, false, 0);
+        }
+        true
+    }
+
     fn record(&mut self, bytes: u64, are_lost: bool) {
         self.loss += (f64::from(are_lost) - self.loss) * (bytes as f64 / LOSS_MEMORY).min(1.0);
     }
@@ -70,12 +97,8 @@ impl Controller for Congestion {
         rtt: &RttEstimator,
     ) {
         self.record(bytes, false);
-        if self.is_tunnel()
-            && !app_limited
-            && rtt.get() > rtt.min() + QUEUE_DELAY_MAX.max(rtt.min())
-        {
-            self.cubic.on_congestion_event(now, sent, false, 0);
-        } else {
+        self.base = self.base.min(rtt.get());
+        if !self.is_tunnel() || app_limited || !self.drain_queue(now, sent, rtt.get()) {
             self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
         }
     }
@@ -90,6 +113,7 @@ impl Controller for Congestion {
     }
 
     fn on_mtu_update(&mut self, mtu: u16) {
+        self.mtu = mtu;
         self.cubic.on_mtu_update(mtu);
     }
 
@@ -105,7 +129,7 @@ impl Controller for Congestion {
         Box::new(Self {
             cubic: self.cubic.clone_box(),
             is_tunnel: self.is_tunnel.clone(),
-            loss: self.loss,
+            ..*self
         })
     }
 
@@ -132,5 +156,20 @@ mod tests {
         assert!(slows_down(false, 1));
         assert!(!slows_down(true, 4));
         assert!(slows_down(true, 20));
+    }
+
+    #[test]
+    fn a_path_that_has_become_longer_is_not_taken_for_a_queue_for_ever() {
+        let (start, longer) = (Instant::now(), Duration::from_millis(150));
+        let mut controller = Congestion {
+            base: Duration::from_millis(1),
+            ..Congestion::new(start, 1_200)
+        };
+        let slowed = (1..50)
+            .map(|round| start + longer * round)
+            .filter(|now| controller.drain_queue(*now, *now, longer))
+            .count();
+        assert!((2..10).contains(&slowed), "{slowed}");
+        assert_eq!(controller.window(), controller.initial_window());
     }
 }

@@ -95,7 +95,7 @@ pub(super) fn bind(config: EndpointConfig) -> Result<Bound, BindError> {
         events,
         packets: PacketQueue::new(),
         streams: StreamQueue::new(),
-        tunnel: super::tunnel::TunnelState::new(),
+        tunnel: super::tunnel_state::TunnelState::new(),
         room: Arc::new(Semaphore::new(INBOX_KIB as usize)),
         budgets: Budgets::new(config.inbox),
         joins: Places::new(JOINS_AT_ONCE, JOINS_OF_ONE_SOURCE),

@@ -55,7 +55,7 @@ pub(crate) struct Inner {
     /// Packets of users' traffic.
     pub(crate) packets: PacketQueue,
     pub(crate) streams: StreamQueue,
-    pub(crate) tunnel: super::tunnel::TunnelState,
+    pub(crate) tunnel: super::tunnel_state::TunnelState,
     /// Room for rumours and requests that wait for the agent, in KiB.
     pub(crate) room: Arc<Semaphore>,
     /// Each peer's share of this room and of the queues.

@@ -19,6 +19,7 @@ mod runtime;
 mod send;
 mod serve;
 pub(crate) mod tunnel;
+mod tunnel_state;
 mod voucher;
 
 use std::{

@@ -42,7 +42,7 @@ pub(super) async fn serve(inner: Arc<Inner>, link: Arc<Link>) {
         }
         Class::Tunnel => {
             tokio::select! {
-                error = super::tunnel::receive(&inner, &link) => error,
+                error = super::tunnel_state::receive(&inner.tunnel, &link) => error,
                 error = close_when_idle(&inner, &link) => error,
             }
         }

@@ -108,12 +108,12 @@ fn forwarded<'a>(
     internal: Option<&str>,
 ) -> String {
     let mut rules = String::new();
+    for side in ["iifname", "oifname"] {
+        let _ = writeln!(rules, "  {side} \"{}*\" accept", super::TUNNEL_PREFIX);
+    }
     for LocalNetwork { bridge, .. } in networks {
         // With `br_netfilter`, traffic within a network comes here, too.
         let _ = writeln!(rules, "  iifname \"{bridge}\" oifname \"{bridge}\" accept");
-    }
-    for side in ["iifname", "oifname"] {
-        let _ = writeln!(rules, "  {side} \"{}*\" accept", super::TUNNEL_PREFIX);
     }
     if let Some(internal) = internal {
         let _ = writeln!(
@@ -169,6 +169,8 @@ mod tests {
         let forwarded = " chain forward {\n  \
             type filter hook forward priority 10; policy accept;\n  \
             meta nfproto ipv4 accept\n  \
+            iifname \"sht*\" accept\n  \
+            oifname \"sht*\" accept\n  \
             iifname \"sh1\" oifname \"sh1\" accept\n  \
             iifname \"sh2\" oifname \"sh2\" accept\n  \
             iifname { \"sh2\" } reject\n  \

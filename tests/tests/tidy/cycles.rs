@@ -71,13 +71,14 @@ fn visit(
 }
 
 /// The modules of `net` that connect clients to tasks. All others are the transport between nodes.
-const DATA_PATH: [&str; 8] = [
+const DATA_PATH: [&str; 9] = [
     "backends",
     "balancer",
     "copying",
     "directory",
     "names",
     "packet_filter",
+    "tunnel",
     "virtual_addresses",
     "web",
 ];

@@ -223,7 +223,11 @@ mod tests {
             directory.networks.insert(NETWORK, network);
             add(view, &mut directory);
             let network = &directory.networks[&NETWORK];
-            assert_eq!(network.addresses.len(), directory.tasks.len());
+            assert_eq!(
+                network.addresses.len(),
+                3,
+                "a guest gets answers on any network"
+            );
             let named = [1, 2, 3].map(|id| {
                 let key = Backend {
                     task: TaskId(id),

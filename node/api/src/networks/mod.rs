@@ -212,6 +212,24 @@ pub(super) fn check(spec: &NetworkSpec) -> Result<(), ApiError> {
     if spec.name == ingress::NAME {
         return Err(OrderError::NetworkTaken(spec.name.clone()).into());
     }
+    for pool in spec.ipam.config.iter().filter(|_| spec.is_lan()) {
+        let subnet = pool.subnet.parse::<ipnet::IpNet>().ok();
+        let is_inside = |text: &str| {
+            let part = text
+                .parse()
+                .or_else(|_| text.parse::<std::net::IpAddr>().map(ipnet::IpNet::from));
+            subnet
+                .zip(part.ok())
+                .is_some_and(|(subnet, part)| subnet.contains(&part))
+        };
+        for (what, text) in [("range", &pool.ip_range), ("gateway", &pool.gateway)] {
+            if !text.is_empty() && !is_inside(text) {
+                return Err(ApiError::Bad(format!(
+                    "no matching subnet for {what} {text}"
+                )));
+            }
+        }
+    }
     if spec.ingress {
         return Err(OrderError::Unsupported(ONE_INGRESS.to_owned()).into());
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 use shoal_api_types::objects::{File, spec};
-use shoal_scheduler::spec::{Mount, TaskSpec};
+use shoal_scheduler::spec::{Mount, NetworkSpec, TaskSpec};
 
 use super::keys::items;
 use super::keys::{deploy, is_empty, labels, take, with};
@@ -177,10 +177,20 @@ impl<'a> StackFile<'a> {
                 .find(|one| one["Id"] == target || one["Name"] == target)
                 .unwrap_or(&Value::Null);
             let own = (network["Labels"][STACK_LABEL] == self.stack).then(|| {
-                with(
-                    take(network, "attachable=Attachable internal=Internal"),
-                    [("labels", labels(network))],
-                )
+                let mut keys = take(network, "attachable=Attachable internal=Internal");
+                if spec::read::<NetworkSpec>(network).is_lan() {
+                    keys.extend(take(
+                        network,
+                        "driver=Driver driver_opts=Options enable_ipv6=EnableIPv6",
+                    ));
+                    let pools = items(&network["IPAM"]["Config"])
+                        .map(|pool| take(pool, "subnet=Subnet gateway=Gateway ip_range=IPRange"));
+                    keys.insert(
+                        "ipam".to_owned(),
+                        json!({"config": Value::from_iter(pools)}),
+                    );
+                }
+                with(keys, [("labels", labels(network))])
             });
             let key = self.declare("networks", network["Name"].as_str().unwrap_or(target), own);
             let aliases = attachment

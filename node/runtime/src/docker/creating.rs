@@ -31,6 +31,8 @@ use crate::{Change, wish::Wish};
 
 /// Why a task did not start if the engine is lost and does not return in time.
 const NO_ENGINE: &str = "the container engine does not answer";
+/// A removed macvlan network holds its interface and its subnet until its last task has stopped.
+const PREDECESSOR_TIME: std::time::Duration = std::time::Duration::from_secs(15);
 
 /// Why a task has no running container.
 pub(super) enum NoContainer {
@@ -119,12 +121,17 @@ impl Watcher {
 
     async fn network(&mut self, network: &NetworkView) -> Result<LocalNetwork, NoContainer> {
         let mut pause = RETRY_MIN;
+        let began = std::time::Instant::now();
         loop {
             let docker = self.engine().await?;
             let (networks, owner) = (&self.shared.networks, &self.shared.owner);
             match networks.ensure(&docker, owner, network).await {
                 Ok(network) => return Ok(network),
                 Err(EngineError::Unreachable) => {}
+                Err(_)
+                    if network.spec.is_lan()
+                        && !networks.lans.borrow().is_empty()
+                        && began.elapsed() < PREDECESSOR_TIME => {}
                 Err(trouble) => return Err(NoContainer::Refused(trouble.message().to_owned())),
             }
             sleep(pause).await;

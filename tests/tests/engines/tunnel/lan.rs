@@ -54,7 +54,17 @@ networks:
         BTreeSet::from(addresses),
         [210, 211, 212].map(|last| format!("{lan}.{last}")).into()
     );
+    let exported = sh(
+        lab,
+        1,
+        "cd $(mktemp -d -p /run); shoal export -o out >&2; cat out/hole.yml",
+    );
+    for setting in ["macvlan", "eth0", ".208/29"] {
+        assert!(exported.contains(setting), "{exported}");
+    }
     sh(lab, 1, "shoal compose -p hole down");
+    let outside = "shoal network create -d macvlan --scope swarm --subnet 192.0.2.0/25 --ip-range 192.0.2.200/29 bad";
+    crate::machine::says(lab, 1, outside, "no matching subnet for range").unwrap();
 
     for command in [
         &format!(
