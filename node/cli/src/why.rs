@@ -64,7 +64,7 @@ pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliE
         session.out.data(render(slot))?;
     }
     if let Some(first) = slots.first() {
-        let slot = (!answer.is_array()).then(|| first.slot.as_str());
+        let slot = (!answer.is_array()).then_some(first.slot.as_str());
         for failure in failures::fetch(session, &[first.service_id.as_str()], slot).await {
             session
                 .out

@@ -279,7 +279,7 @@ async fn check_existing(
         }
     }
     let mut existing = Vec::new();
-    for name in contents.services.iter().map(|spec| spec::name(spec)) {
+    for name in contents.services.iter().map(spec::name) {
         let Some(service) = restoring::service(session, name).await? else {
             continue;
         };

@@ -218,7 +218,7 @@ fn compare(lab: &Lab, options: &str) {
         assert_eq!(
             tcp_scene(
                 &mut Dice::new(seed),
-                server.reach(ways[2 + seed as usize % 2], &listener)
+                server.reach(ways[2 + usize::from(seed.is_multiple_of(2))], &listener)
             ),
             tcp,
             "seed {seed}, itself"
