@@ -138,10 +138,17 @@ fn packet_scene(
     arrived.sort();
     seen.extend(arrived);
     drop(receiver);
-    sender.send(b"?").expect("it is sent");
+    // While another test starts a program, its child has a copy of the receiver's socket. So ask until it is closed.
+    sender.set_read_timeout(Some(SOON / 60)).expect("a timeout");
+    let mut answers = (0..10).map(|_| {
+        sender
+            .send(b"?")
+            .and_then(|_| sender.recv(&mut buffer))
+            .map_err(|error| error.kind())
+    });
     seen.push(format!(
         "closed UDP port: {:?}",
-        sender.recv(&mut buffer).map_err(|error| error.kind())
+        answers.find(|answer| *answer != Err(std::io::ErrorKind::WouldBlock))
     ));
     seen
 }
