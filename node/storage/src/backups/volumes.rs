@@ -24,6 +24,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// How long a backup waits while a copy reads the same volumes.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
+/// Each task that starts may interrupt a snapshot twice: when it takes its folders, and when it runs.
+const ATTEMPTS_MAX: u32 = 5;
 
 /// The volumes to which tasks write, in parts that have no volume in common. `left_out` gets the volumes that no backup
 /// can have.
@@ -112,12 +114,13 @@ pub(crate) async fn back_up_here(
     care: &Care,
     tag: String,
 ) -> Result<String, CopyFailure> {
-    let subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
-    let (restic, tags) = (Restic(shared, repository), [tag]);
-    match subject.capture(restic, care, &tags).await {
-        // For example, a task has just started.
-        Err(failure) if failure.is_interruption => subject.capture(restic, care, &tags).await,
-        captured => captured,
+    let (restic, tags, mut attempts) = (Restic(shared, repository), [tag], 1);
+    loop {
+        let subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
+        match subject.capture(restic, care, &tags).await {
+            Err(failure) if failure.is_interruption && attempts < ATTEMPTS_MAX => attempts += 1,
+            captured => return captured,
+        }
     }
 }
 

@@ -57,6 +57,21 @@ async fn store(targets: &mut [Target<'_>], run: &Run<'_>, limit: Duration) {
     join_all(storing).await;
 }
 
+/// Deletes snapshots during which a task has started.
+async fn discard(targets: &mut [Target<'_>]) -> Result<Fingerprint, CopyFailure> {
+    for target in targets {
+        if let Ok(id) = std::mem::replace(&mut target.stored, Err(restarted()))
+            && !id.is_empty()
+        {
+            target
+                .restic
+                .run(Run::of(["forget", "--quiet", &id]))
+                .await?;
+        }
+    }
+    Err(restarted())
+}
+
 impl ReservedVolumes<'_> {
     /// Stores a snapshot with these tags in one repository. Returns its id.
     pub(crate) async fn capture(
@@ -73,6 +88,19 @@ impl ReservedVolumes<'_> {
 
     /// Stores snapshots with these tags. Returns a fingerprint of the files from just before them.
     pub(super) async fn capture_all(
+        &self,
+        targets: &mut [Target<'_>],
+        care: &Care,
+        tags: &[String],
+    ) -> Result<Fingerprint, CopyFailure> {
+        let captured = self.store_consistently(targets, care, tags).await;
+        match self.are_in_place().await? {
+            true => captured,
+            false => discard(targets).await,
+        }
+    }
+
+    async fn store_consistently(
         &self,
         targets: &mut [Target<'_>],
         care: &Care,
@@ -167,14 +195,6 @@ impl ReservedVolumes<'_> {
         if let Some(stored) = self.while_paused(storing).await? {
             return stored;
         }
-        for target in targets {
-            if let Ok(id) = &target.stored {
-                target
-                    .restic
-                    .run(Run::of(["forget", "--quiet", id]))
-                    .await?;
-            }
-        }
-        Err(restarted())
+        discard(targets).await
     }
 }

@@ -81,6 +81,16 @@ impl<'a> ReservedVolumes<'a> {
         Ok(())
     }
 
+    /// Whether the files of all volumes are still in their folders. Restored data moves just before its task starts.
+    pub(super) async fn are_in_place(&self) -> Result<bool, CopyFailure> {
+        for (name, folder) in &self.volumes {
+            if self.shared.existing(name).await?.contents() != *folder {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     pub(super) async fn fingerprint(&self) -> Result<Fingerprint, CopyFailure> {
         let folders: Vec<PathBuf> = self.volumes.iter().map(|(_, path)| path.clone()).collect();
         if let Some(missing) = folders.iter().find(|folder| !folder.exists()) {
