@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use foca::State;
 
+use crate::packet::{Passed, PassedMessage};
 use crate::{
     Liveness, Membership, NodeId, Now, Output,
     bugs::{self, Bug},
@@ -163,8 +164,16 @@ impl Membership {
             true => self.health.multiplier(),
             false => 1,
         };
-        let window = self.config.suspicion * patience;
-        let every = self.config.ask_every;
+        let (usual, deaf) = (
+            self.config.suspicion * patience.max(self.wronged.patience(member, self.now)),
+            self.patience_of_the_deaf(),
+        );
+        let window = self.round_trips.stretch(usual).max(deaf);
+        let every = self.round_trips.stretch(if deaf > usual {
+            self.config.probe_period
+        } else {
+            self.config.ask_every
+        });
         let (now, event) = (self.now, Event::Suspicion(member, number));
         match self.suspicions.step(member, number, now, window, every) {
             Step::Stale => {}
@@ -188,7 +197,19 @@ impl Membership {
             true => self.suspicions.last_helper(member, number),
             false => None,
         };
-        if let Some(last_helper) = last_helper
+        let preferred = self.helper.filter(|helper| {
+            *helper != member
+                && last_helper.is_some()
+                && self.suspicions.is_turn_of_preferred(member)
+        });
+        if let Some((helper, Liveness::Alive)) = preferred.and_then(|helper| self.view.get(helper))
+        {
+            let passed = Passed {
+                to: member,
+                message: PassedMessage::Question(question),
+            };
+            self.outputs.send(helper, passed.to_packet());
+        } else if let Some(last_helper) = last_helper
             && let Some(helper) = self.ask_through_another(question, last_helper)
         {
             self.suspicions.note_helper(member, helper);
@@ -212,12 +233,15 @@ impl Membership {
 
     /// Declares a suspect dead, because it was silent for the whole window, and gossips the death at once.
     fn decide(&mut self, suspicion: Suspicion) {
+        let spreads = !self.hears_nobody();
         let declared_down = match suspicion.verdict {
-            Verdict::Probed(timer) => self.drive_to_verdict(timer),
-            Verdict::Told => {
+            Verdict::Probed(timer) if spreads => self.drive_to_verdict(timer),
+            Verdict::Probed(_) | Verdict::Told => {
                 let down = foca::Member::new(suspicion.suspect, suspicion.refutations, State::Down);
-                self.drive(|foca, effects| foca.apply_many(std::iter::once(down), true, effects));
-                true
+                self.drive(|foca, effects| {
+                    foca.apply_many(std::iter::once(down), spreads, effects)
+                });
+                spreads
             }
         };
         if declared_down {

@@ -118,6 +118,13 @@ impl Suspicions {
         }
     }
 
+    /// Whether the current question goes through the preferred helper, if there is one.
+    pub(crate) fn is_turn_of_preferred(&self, member: NodeId) -> bool {
+        self.held
+            .get(&member)
+            .is_some_and(|one| one.asks % (2 * INDIRECT_ASK_EVERY) == INDIRECT_ASK_EVERY)
+    }
+
     pub(crate) fn drop(&mut self, member: NodeId) {
         self.held.remove(&member);
     }

@@ -14,6 +14,7 @@
 //!
 //! Packets come first, or the timeout of a question could fire while its answer waits in the socket's buffer.
 
+use std::collections::BTreeSet;
 use std::{collections::BTreeMap, time::Duration};
 
 use foca::Foca;
@@ -21,6 +22,7 @@ use imbl::OrdMap;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
+use crate::round_trips::RoundTrips;
 use crate::{
     Addresses, Config, Liveness, Member, NodeId, Now, Output, PublicKey,
     addresses::TooManyAddresses,
@@ -38,6 +40,8 @@ use crate::{
 
 /// The maximum number of other members that a node remembers, dead ones included.
 pub const MEMBERS_MAX: usize = 16_384;
+/// The maximum number of rounds of gossip after a member has changed.
+const URGENT_ROUNDS: u32 = 25;
 
 pub(crate) type Swim = Foca<Member, SwimCodec, ChaCha8Rng, foca::NoCustomBroadcast>;
 
@@ -62,6 +66,11 @@ pub struct Membership {
     pub(crate) timers: Timers,
     pub(crate) suspicions: Suspicions,
     pub(crate) health: Health,
+    pub(crate) round_trips: RoundTrips,
+    /// When any member was last heard.
+    pub(crate) heard_at: Duration,
+    /// The member that most likely reaches a suspect which this node can't reach.
+    pub(crate) helper: Option<NodeId>,
     pub(crate) standstills: Standstills,
     pub(crate) probe: Option<Probe>,
     pub(crate) outputs: Outputs,
@@ -71,6 +80,8 @@ pub struct Membership {
     pub(crate) unsure: bool,
     /// The time of the last comparison with foca's list, while no timer is set for the next.
     pub(crate) view_rests_since: Option<Duration>,
+    /// The sum of the view and the own incarnation when they last changed, and that time.
+    last_change: ((u64, u64), Duration),
     rng: ChaCha8Rng,
     pub(crate) now: Duration,
 }
@@ -105,12 +116,16 @@ impl Membership {
             timers,
             suspicions: Suspicions::default(),
             health: Health::default(),
+            round_trips: RoundTrips::default(),
+            heard_at: now,
+            helper: None,
             standstills: Standstills::default(),
             probe: None,
             outputs,
             sought: 0,
             unsure: false,
             view_rests_since: None,
+            last_change: ((0, 0), now),
             rng,
             now,
         }
@@ -198,6 +213,36 @@ impl Membership {
     pub fn heard_from(&mut self, id: NodeId, now: Now) {
         self.set_now(now);
         self.suspicions.heard(id, self.now);
+        if self.view.get(id).is_some() {
+            self.note_hearing();
+        }
+    }
+
+    /// Whether round trips are so long that the configured times are stretched.
+    #[must_use]
+    pub const fn has_slow_links(&self) -> bool {
+        self.round_trips.are_slow()
+    }
+
+    /// Names a member that probably reaches all others. Half of the indirect questions to suspects go through it.
+    pub const fn prefer_helper(&mut self, helper: NodeId) {
+        self.helper = Some(helper);
+    }
+
+    /// Takes members off the list without declaring them dead, because another pool watches them now.
+    pub fn release(&mut self, is_released: impl Fn(&NodeId) -> bool) {
+        let released = BTreeSet::from_iter(
+            self.members()
+                .map(|(member, _)| member.id)
+                .filter(is_released),
+        );
+        if released.is_empty() || self.left {
+            return;
+        }
+        for id in &released {
+            self.view.remove(*id);
+        }
+        self.forget_old_news(&released);
     }
 
     /// Forgets a dead member. Does nothing and returns false if the member is unknown or still up. If other nodes still
@@ -273,14 +318,15 @@ impl Membership {
 
     fn settle(&mut self, mut effects: Effects) {
         let renewed = self.copy_identity();
-        if self.timers.is_resting() && self.foca.updates_backlog() > 0 {
-            self.timers.resume(self.config.gossip_every, self.now);
-        }
+
         for (timer, after) in effects.timers.drain(..) {
             self.set_foca_timer(timer, after);
         }
         self.follow_hints(&effects.touched);
         effects.touched.clear();
+        if self.has_urgent_news() && self.timers.is_resting() {
+            self.timers.resume(self.config.gossip_every, self.now);
+        }
         for (to, packet) in effects.sends.drain(..) {
             // foca keeps this node's own earlier incarnations among the dead members, and may announce to them.
             if to.id != self.me.id {
@@ -291,7 +337,7 @@ impl Membership {
         effects.declared_down = false;
         self.effects = effects;
         if alone && !self.left {
-            self.forget_old_news();
+            self.forget_old_news(&BTreeSet::new());
         } else if renewed {
             // After a change of identity, foca is idle until its next update. An empty update makes it start again.
             self.drive(|foca, effects| foca.apply_many(std::iter::empty(), true, effects));
@@ -312,6 +358,23 @@ impl Membership {
         true
     }
 
+    /// Whether news is worth rounds of gossip. Suspicions and their refutations only travel with probes, since the suspect is
+    /// asked directly.
+    fn has_urgent_news(&mut self) -> bool {
+        let state = (self.view.sum(), self.me.incarnation);
+        if state != self.last_change.0 {
+            self.last_change = (state, self.now);
+        }
+        let is_recent = || {
+            self.now
+                < self.last_change.1
+                    + self
+                        .round_trips
+                        .stretch(self.config.gossip_every * URGENT_ROUNDS)
+        };
+        self.foca.updates_backlog() > 0 && (!self.config.confirm_suspicions || is_recent())
+    }
+
     fn set_foca_timer(&mut self, timer: foca::Timer<Member>, after: Duration) {
         match &timer {
             foca::Timer::ChangeSuspectToDown {
@@ -325,7 +388,7 @@ impl Membership {
             }
             foca::Timer::PeriodicGossip(_) => {
                 self.timers.end_rest();
-                if self.foca.updates_backlog() == 0 {
+                if !self.has_urgent_news() {
                     // Suspend the next round until there is news.
                     return self.timers.rest(timer, self.now);
                 }
@@ -333,10 +396,11 @@ impl Membership {
             foca::Timer::PeriodicAnnounceDown(token) => self.timers.announce_token = *token,
             foca::Timer::SendIndirectProbe { probed_id, .. } => {
                 self.probe = Some(Probe::new(probed_id));
+                self.round_trips.probed(probed_id.id, self.now);
             }
             _ => {}
         }
-        let due = self.now.saturating_add(after);
+        let due = self.now.saturating_add(self.round_trips.stretch(after));
         self.timers.set(due, Event::Foca(timer));
     }
 
@@ -358,7 +422,7 @@ impl Membership {
     /// about deaths that never happened. foca would send the news to the first node that comes back, and so declare the
     /// others dead. Only a new instance of foca forgets the news. Dead members stay on the list, so that this node can
     /// announce itself to them.
-    fn forget_old_news(&mut self) {
+    fn forget_old_news(&mut self, without: &BTreeSet<NodeId>) {
         let list: Vec<_> = self.foca.iter_membership_state().cloned().collect();
         let rng = ChaCha8Rng::from_rng(&mut self.rng);
         self.foca = Foca::new(self.me.clone(), self.config.to_foca(), rng, SwimCodec);
@@ -366,7 +430,9 @@ impl Membership {
         self.suspicions = Suspicions::default();
         self.probe = None;
         let me = self.me.id;
-        let others = list.into_iter().filter(|entry| entry.id().id != me);
+        let others = list
+            .into_iter()
+            .filter(|entry| entry.id().id != me && !without.contains(&entry.id().id));
         self.drive(|foca, effects| foca.apply_many(others, false, effects));
     }
 }

@@ -37,6 +37,7 @@ impl Membership {
         if self.config.confirm_suspicions {
             self.suspicions.heard(from, self.now);
         }
+        self.note_hearing();
         self.hear_of_own_incarnations(&packet);
         self.note_answer(from);
         if let Packet::Swim { header, .. } = &packet {
@@ -59,6 +60,8 @@ impl Membership {
                     self.drive(|foca, effects| foca.handle_data(&bytes, effects))
                 };
                 if matches!(header.message, Message::Ack(_)) {
+                    self.round_trips
+                        .answered(from, self.config.probe_timeout, self.now);
                     self.end_probe(from);
                 }
                 if told_down {

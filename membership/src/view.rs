@@ -55,6 +55,11 @@ impl View {
         self.members.get(&id)
     }
 
+    /// Changes when a member comes up, restarts or goes down.
+    pub(crate) const fn sum(&self) -> u64 {
+        self.sum
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.members.len()
     }

@@ -14,16 +14,27 @@ use crate::{NodeId, view::Change};
 const BACK_WITHIN: Duration = Duration::from_secs(5);
 /// How long this node checks further claims that the member is dead.
 const CAREFUL_FOR: Duration = Duration::from_secs(300);
+/// A member that was falsely declared dead this often probably loses many packets. It gets this many suspicion times.
+const OFTEN: u32 = 3;
+const PATIENCE: u32 = 8;
 
 /// The members that were down a short while ago, and those that were falsely declared dead.
 #[derive(Debug, Default)]
 pub(crate) struct Wronged {
     fell_at: BTreeMap<NodeId, Duration>,
-    /// Until when further claims about each falsely accused member are checked.
-    careful_until: BTreeMap<NodeId, Duration>,
+    /// Until when further claims about each falsely accused member are checked, and how often it was accused.
+    careful_until: BTreeMap<NodeId, (Duration, u32)>,
 }
 
 impl Wronged {
+    /// The factor for the suspicion time of this member.
+    pub(crate) fn patience(&self, id: NodeId, now: Duration) -> u32 {
+        match self.careful_until.get(&id) {
+            Some((until, times)) if now < *until && *times >= OFTEN => PATIENCE,
+            _ => 1,
+        }
+    }
+
     /// Records a change of the member list.
     pub(crate) fn note(&mut self, change: &Change, now: Duration) {
         match change {
@@ -35,9 +46,9 @@ impl Wronged {
             Change::Up(member) => {
                 let fell_at = self.fell_at.remove(&member.id);
                 if fell_at.is_some_and(|at| now < at.saturating_add(BACK_WITHIN)) {
-                    self.careful_until.retain(|_, until| now < *until);
-                    self.careful_until
-                        .insert(member.id, now.saturating_add(CAREFUL_FOR));
+                    self.careful_until.retain(|_, (until, _)| now < *until);
+                    let (until, times) = self.careful_until.entry(member.id).or_default();
+                    (*until, *times) = (now.saturating_add(CAREFUL_FOR), times.saturating_add(1));
                 }
             }
             Change::Changed(_) => {}
@@ -47,7 +58,7 @@ impl Wronged {
     /// Whether to check a claim that this member is dead, because an earlier claim was false.
     pub(crate) fn holds(&self, id: NodeId, now: Duration) -> bool {
         let until = self.careful_until.get(&id);
-        until.is_some_and(|until| now < *until)
+        until.is_some_and(|(until, _)| now < *until)
     }
 }
 

@@ -2,25 +2,34 @@
 
 use std::time::{Duration, Instant};
 
-const FIRST: Duration = Duration::from_millis(200);
-const LAST: Duration = Duration::from_secs(30);
+use shoal_membership::dial_pause;
+
 /// The minimum time between the last dial and an urgent one.
 const URGENT: Duration = Duration::from_secs(1);
 
-/// Delays that double from 200 ms to 30 s, each varied at random by up to a half.
+/// The delays of [`dial_pause`], each varied at random by up to a half.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     failures: u32,
+    failing_since: Option<Instant>,
     last_attempt: Option<Instant>,
     not_before: Option<Instant>,
 }
 
 impl Backoff {
-    /// Whether to dial now. An `urgent` dial does not wait for the end of the backoff, only until a second after the
-    /// last dial.
+    /// Whether to dial now. An `urgent` dial does not wait for the end of the backoff, only for a shorter
+    /// pause after the last dial.
     pub(crate) fn allows(&self, now: Instant, urgent: bool) -> bool {
         let due = self.not_before.is_none_or(|moment| now >= moment);
-        due || (urgent && self.is_rested(now))
+        due || (urgent
+            && self
+                .last_attempt
+                .is_none_or(|at| now >= at + dial_pause::urgent(self.outage(now))))
+    }
+
+    fn outage(&self, now: Instant) -> Duration {
+        self.failing_since
+            .map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 
     /// Whether no dial began within the last second.
@@ -36,7 +45,8 @@ impl Backoff {
 
     /// Records that a dial failed. `jitter` is a random number from the whole range of `u64`.
     pub(crate) fn record_failure(&mut self, now: Instant, jitter: u64) {
-        let delay = FIRST.saturating_mul(1 << self.failures.min(8)).min(LAST);
+        self.failing_since.get_or_insert(now);
+        let delay = dial_pause::usual(self.failures.saturating_add(1), self.outage(now));
         let half = u64::try_from(delay.as_micros() / 2).unwrap_or(0);
         let spread = Duration::from_micros(jitter % (2 * half + 1));
         self.failures = self.failures.saturating_add(1);
@@ -46,6 +56,7 @@ impl Backoff {
     /// Ends the backoff, for example because there is a connection or a new address.
     pub(crate) fn reset(&mut self) {
         self.failures = 0;
+        self.failing_since = None;
         self.not_before = None;
     }
 }
@@ -81,5 +92,18 @@ mod tests {
         assert!(!backoff.allows(start + Duration::from_millis(1_000), false));
         backoff.reset();
         assert!(backoff.allows(start, false));
+    }
+
+    #[test]
+    fn after_an_hour_dials_are_minutes_apart() {
+        let (start, mut backoff) = (Instant::now(), Backoff::default());
+        for seconds in [0, 3_600] {
+            backoff.record_failure(start + Duration::from_secs(seconds), 0);
+        }
+        assert_eq!(
+            [3_749, 3_750]
+                .map(|seconds| backoff.allows(start + Duration::from_secs(seconds), false)),
+            [false, true]
+        );
     }
 }

@@ -65,6 +65,17 @@ impl Link {
         self.connection.stats().udp_rx.datagrams
     }
 
+    /// The bytes in both directions, with the headers of IP and UDP.
+    pub(crate) fn wire_bytes(&self) -> u64 {
+        let (stats, headers) = (
+            self.connection.stats(),
+            if self.address().is_ipv4() { 28 } else { 48 },
+        );
+        stats.udp_tx.bytes
+            + stats.udp_rx.bytes
+            + headers * (stats.udp_tx.datagrams + stats.udp_rx.datagrams)
+    }
+
     fn is_open(&self) -> bool {
         self.connection.close_reason().is_none()
     }
@@ -144,6 +155,8 @@ pub(crate) struct PeerState {
     data: Links,
     tunnel: Links,
     pub(crate) rumours: Rumours,
+    /// Whether it is in another zone.
+    pub(crate) is_distant: bool,
     /// The address at which the peer sees this node, as the agent was last told. `None` without a connection.
     pub(crate) announced: Option<Option<SocketAddr>>,
 }
@@ -175,7 +188,7 @@ impl PeerState {
         self.control.tried.clone().unwrap_or_default()
     }
 
-    fn links(&self) -> impl Iterator<Item = &Arc<Link>> {
+    pub(crate) fn links(&self) -> impl Iterator<Item = &Arc<Link>> {
         [&self.control, &self.data, &self.tunnel]
             .into_iter()
             .flat_map(|links| links.live.iter().chain(&links.retired))
@@ -198,6 +211,8 @@ pub(crate) enum Verdict {
 #[derive(Debug)]
 pub(crate) struct Peers {
     pub(crate) trust: TrustSet,
+    /// The bytes of closed connections with other zones.
+    pub(crate) uplink_bytes: u64,
     pub(crate) peers: BTreeMap<NodeId, PeerState>,
     /// Peers whose connections have changed since the agent was last told.
     pub(crate) unannounced: BTreeSet<NodeId>,
@@ -208,6 +223,7 @@ impl Peers {
         Self {
             trust,
             peers: BTreeMap::new(),
+            uplink_bytes: 0,
             unannounced: BTreeSet::new(),
         }
     }
@@ -317,6 +333,7 @@ impl Peers {
         (links.last_failure, links.tried, links.mute_at) = (None, None, None);
         links.changed.notify_waiters();
         (peer.last_seen, peer.calls) = (Some(address), missing::Calls::default());
+        self.end_backoff(link.peer);
         self.unannounced.insert(link.peer);
         Verdict::Kept
     }
@@ -341,6 +358,11 @@ impl Peers {
     pub(crate) fn remove(&mut self, link: &Arc<Link>) {
         let Some(peer) = self.peers.get_mut(&link.peer) else {
             return;
+        };
+        self.uplink_bytes += if peer.is_distant {
+            link.wire_bytes()
+        } else {
+            0
         };
         let links = peer.links_of(link.class);
         links.live.take_if(|live| Arc::ptr_eq(live, link));

@@ -50,7 +50,7 @@ const ACTIONS = {
   },
   Scale: {
     verb: "Scale",
-    Fields: ({ service }) => html`<label>Replicas <input name="replicas" type="number" min="0" required autofocus defaultValue=${service.Desired} /></label>`,
+    Fields: ({ service }) => html`<label>Replicas <input name="replicas" type="number" min="0" required autofocus defaultValue=${service.Replicas ?? service.Desired} /></label>`,
     request: ({ service }, form) => ({ Kind: "Scale", Service: service.Name, Replicas: Number(form.replicas) }),
   },
   Update: {

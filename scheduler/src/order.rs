@@ -200,6 +200,8 @@ pub enum Order {
     SetLock(bool),
     /// Store the public half of a join token with this id. The driver turns a person's `CreateToken` into this.
     AddToken(String, TokenRecord),
+    /// An order that makes a join token. The machines that join with it are in this zone.
+    InZone(String, Box<Order>),
     /// Carry out this order for the person with this grant. If the person's key can sign, nothing is written, and the answer
     /// is [`OrderError::NeedsSignature`].
     By(GrantId, Box<Order>),

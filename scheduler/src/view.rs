@@ -15,6 +15,7 @@ mod partition;
 mod port_troubles;
 mod utc;
 mod voters;
+mod zone;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,6 +36,7 @@ pub use port_troubles::{port_troubles, range_troubles};
 use shoal_membership::{ClusterId, NodeId};
 pub use utc::utc;
 pub use voters::{VoterView, VotersView};
+pub use zone::{ServiceInZone, ZoneView};
 
 use crate::{
     file::Contents,

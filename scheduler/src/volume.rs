@@ -267,6 +267,16 @@ pub(crate) fn home_of(
     })
 }
 
+/// The zone whose copies a secret encrypts. `None`: it is the cluster's key, or no key for copies.
+#[must_use]
+pub fn zone_of_key(secret: &crate::spec::FileSpec) -> Option<&str> {
+    secret
+        .labels
+        .get(crate::spec::zone::LABEL)
+        .filter(|_| secret.labels.contains_key(KEY_LABEL))
+        .map(String::as_str)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -30,7 +30,7 @@ pub struct Disk {
     /// The state of the voter for leases. It is in a file of its own, which a damaged store does not affect.
     voter: Kept,
     /// A new state of the voter that has not reached the disk yet.
-    next_voter: Option<(Ticket, Kept)>,
+    next_voter: std::collections::VecDeque<(Ticket, Kept)>,
     /// Requests that have not reached the disk yet, in order.
     pending: VecDeque<(Ticket, Batch)>,
     /// How long a request takes.
@@ -62,7 +62,7 @@ impl Disk {
             members: imbl::OrdMap::new(),
             silences: BTreeMap::new(),
             voter: Kept::new(generation),
-            next_voter: None,
+            next_voter: Default::default(),
             pending: VecDeque::new(),
             delay: Self::DELAY,
             torn_share: 0.0,
@@ -91,7 +91,7 @@ impl Disk {
     /// Ends all pending requests when the agent or the whole machine stops. A random number of them still reach the
     /// disk, and no result is reported. Returns whether a power cut has damaged the store.
     pub(crate) fn interrupt(&mut self, is_power_cut: bool, rng: &mut impl Rng) -> bool {
-        if let Some((_, kept)) = self.next_voter.take()
+        if let Some((_, kept)) = std::mem::take(&mut self.next_voter).pop_front()
             && rng.random_bool(0.5)
         {
             let _ = self.replace_voter(kept);
@@ -153,12 +153,12 @@ impl Disk {
 
     /// Begins to write a new state of the voter.
     pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
-        self.next_voter = Some((ticket, kept));
+        self.next_voter.push_back((ticket, kept));
     }
 
     /// Writes the new state of the voter, and returns the result.
     pub(crate) fn finish_keeping(&mut self) -> Option<(Ticket, Result<(), String>)> {
-        let (ticket, kept) = self.next_voter.take()?;
+        let (ticket, kept) = self.next_voter.pop_front()?;
         Some((ticket, self.replace_voter(kept)))
     }
 
@@ -193,7 +193,7 @@ impl Disk {
         self.members = earlier.members.clone();
         self.silences = earlier.silences.clone();
         self.voter = earlier.voter.clone();
-        self.next_voter = None;
+        self.next_voter.clear();
         self.pending.clear();
     }
 

@@ -34,6 +34,8 @@ pub(crate) enum EventKind {
     Rival(usize, crate::rivals::Message),
     /// A machine that was busy or frozen may take the first of its waiting events.
     Turn,
+    /// The timers of all machines' connections are due.
+    Transport,
 }
 
 /// An event on a machine. It is dropped if the agent has started or stopped since the event was planned. There are two

@@ -16,6 +16,7 @@ mod tasks;
 mod thief;
 mod trace;
 mod traffic;
+mod transport;
 mod turns;
 mod volumes;
 
@@ -109,6 +110,7 @@ pub struct World {
     rivalry: rivals::Rivalry,
     reach: Reach,
     connections: Dials,
+    transport: transport::Transport,
     removed: Vec<usize>,
     stopped: Vec<usize>,
     pub(crate) plans: plans::Plans,
@@ -164,6 +166,7 @@ impl World {
             rivalry: rivals::Rivalry::default(),
             reach: Reach::default(),
             connections: Dials::default(),
+            transport: transport::Transport::default(),
             removed: Vec::new(),
             stopped: Vec::new(),
             plans: plans::Plans::default(),

@@ -47,6 +47,20 @@ impl Lab {
         Self::make(size, true, "m", &[(name, value)])
     }
 
+    /// Machines without agents. The first is a head office, and each next three are a shop behind a NAT of this kind.
+    #[must_use]
+    pub fn shops(size: usize, nat: &str, has_engines: bool) -> Option<Self> {
+        Self::make(
+            size,
+            false,
+            "m",
+            &[
+                ("LAB_SHOPS", nat),
+                ("LAB_ENGINES", if has_engines { "yes" } else { "no" }),
+            ],
+        )
+    }
+
     /// Like [`Lab::up`], but without agents.
     ///
     /// # Panics

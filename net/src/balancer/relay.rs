@@ -127,14 +127,14 @@ enum RelayAnswer {
 impl Forwarder {
     /// Whether a node can't be reached directly, as far as this node knows.
     pub(super) fn is_apart(&self, node: NodeId) -> bool {
-        node != self.me && (self.endpoint.is_out_of_reach(node) || self.relays.is_current(node))
+        node != self.me && (self.endpoint.needs_relay(node) || self.relays.is_current(node))
     }
 
     /// Decides whether the caller tries the direct connection to a node. Returns false if the endpoint can't reach the
     /// node. If a relay is remembered for the node, a single caller gets true every 30 s. So call this only before an
     /// attempt.
     pub(super) fn decide_direct(&self, node: NodeId) -> bool {
-        node == self.me || !(self.endpoint.is_out_of_reach(node) || self.relays.decide(node))
+        node == self.me || !(self.endpoint.needs_relay(node) || self.relays.decide(node))
     }
 
     /// The next relay to try for a node, without those in `tried`: the one that worked before, or else the one with the
@@ -155,8 +155,9 @@ impl Forwarder {
                 && !directory.are_apart(node, to)
                 && network.is_none_or(|network| directory.may_enter(node, network))
                 && !self.endpoint.is_out_of_reach(node);
-            may.then(|| self.endpoint.round_trip(node)).flatten()
+            may.then(|| self.endpoint.cost_of_relay(node, to)).flatten()
         };
+        self.endpoint.retry_distant(to);
         let remembered = self.relays.by(to).filter(|node| usable(*node).is_some());
         remembered.or_else(|| {
             let all = directory.nodes.keys();

@@ -94,8 +94,11 @@ pub(super) fn start_dial(
         return Err(Unconnected::NoAddress);
     }
     let now = Instant::now();
-    let doubted_lately = wish == Wish::Anew && !links.backoff.is_rested(now);
-    if doubted_lately || !links.backoff.allows(now, wish != Wish::Background) {
+    let is_allowed = match wish {
+        Wish::Anew => links.backoff.is_rested(now),
+        _ => links.backoff.allows(now, wish == Wish::Urgent),
+    };
+    if !is_allowed {
         return Ok(false);
     }
     links.backoff.record_attempt(now);
@@ -154,6 +157,10 @@ fn settle(inner: &Inner, dial: &Dial, failure: Option<&String>) {
         tracing::debug!(peer = %dial.to, %failure, "a dial failed");
     }
     links.changed.notify_waiters();
+    // Nobody probes a node of another zone, so only such a dial shows whether it can be reached.
+    if peer.is_distant && peer.live(Class::Control).is_none() {
+        peer.links_of(Class::Control).last_failure = failure.cloned();
+    }
 }
 
 /// Dials the addresses, each a moment after the previous one. Addresses from which the peer calls have priority, even

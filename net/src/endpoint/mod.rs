@@ -21,6 +21,7 @@ mod serve;
 pub(crate) mod tunnel;
 mod tunnel_state;
 mod voucher;
+mod zones;
 
 use std::{
     collections::BTreeMap,

@@ -122,15 +122,12 @@ fn answer(inner: &Arc<Inner>, call: &Call) {
     let is_news = inner
         .peers()
         .record_call(caller, address, call.sent_at, now);
-    let wish = match is_news {
-        true => Wish::Urgent,
-        false => Wish::Background,
-    };
+
     if is_news {
         tracing::info!(node = %caller, %address, "a member that can't be reached has called from the local network: dialling it at this address");
     }
     // If the dial fails, it logs the reason itself.
-    let _ = dial::start_dial(inner, caller, Class::Control, wish);
+    let _ = dial::start_dial(inner, caller, Class::Control, Wish::Urgent);
 }
 
 /// Sends calls for as long as a member can't be reached.

@@ -1,9 +1,6 @@
 //! Reads what a member sends on one connection, until the connection is gone.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use bytes::Bytes;
 use tokio::sync::Semaphore;
@@ -63,17 +60,15 @@ pub(super) async fn serve(inner: Arc<Inner>, link: Arc<Link>) {
 }
 
 /// Closes a connection that is not needed any more: a replaced connection soon after its last use, and a data
-/// connection after it had no streams and no packets for a while.
+/// connection, or any with another zone, after it had no streams and no packets for a while.
 async fn close_when_idle(inner: &Inner, link: &Link) -> quinn::ConnectionError {
     let mut idle_before = false;
     let mut packets_before = 0;
     loop {
         let period = if link.retired.load(Ordering::Relaxed) {
             RETIRED_LINGER
-        } else if link.class != Class::Control {
-            inner.settings.idle_timeout
         } else {
-            Duration::MAX
+            inner.settings.idle_timeout
         };
         tokio::select! {
             () = sleep(period) => {}
@@ -83,7 +78,18 @@ async fn close_when_idle(inner: &Inner, link: &Link) -> quinn::ConnectionError {
             }
         }
         let packets = match link.class {
-            Class::Control => 0,
+            Class::Control if link.retired.load(Ordering::Relaxed) => 0,
+            Class::Control
+                if inner
+                    .peers()
+                    .peers
+                    .get(&link.peer)
+                    .is_some_and(|peer| peer.is_distant) =>
+            {
+                let stats = link.connection.stats();
+                packets::moved(&link.connection) + stats.frame_rx.stream + stats.frame_tx.stream
+            }
+            Class::Control => continue,
             Class::Data | Class::Tunnel => packets::moved(&link.connection),
         };
         let is_quiet = std::mem::replace(&mut packets_before, packets) == packets;

@@ -50,7 +50,7 @@ impl Peers {
     pub(crate) fn count_out_of_reach(&self) -> usize {
         let peers = self.peers.keys();
         peers
-            .filter(|id| self.key_of_missing(**id).is_some())
+            .filter(|id| !self.peers[*id].is_distant && self.key_of_missing(**id).is_some())
             .count()
     }
 

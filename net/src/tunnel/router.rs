@@ -117,16 +117,17 @@ impl Router {
     }
 
     fn is_apart(&self, routes: &Routes, node: NodeId) -> bool {
-        routes.are_apart(self.endpoint.id(), node) || self.endpoint.is_out_of_reach(node)
+        routes.are_apart(self.endpoint.id(), node) || self.endpoint.needs_relay(node)
     }
 
     fn relay_to(&self, routes: &Routes, to: Place) -> Option<NodeId> {
+        self.endpoint.retry_distant(to.node);
         let able = routes
             .between(to)
             .filter(|node| routes.relays.contains(node) && !self.endpoint.is_out_of_reach(*node));
         able.min_by_key(|node| {
             self.endpoint
-                .round_trip(*node)
+                .cost_of_relay(*node, to.node)
                 .unwrap_or(Duration::MAX)
                 .as_millis()
                 / ROUND_TRIP_STEP_MS

@@ -167,7 +167,16 @@ fn peer_config(
         cluster: entered.cluster,
         addresses,
         facts,
-        labels: args.label.iter().cloned().collect(),
+        labels: args
+            .label
+            .iter()
+            .cloned()
+            .chain(
+                args.zone
+                    .clone()
+                    .map(|zone| (shoal_scheduler::spec::zone::LABEL.to_owned(), zone)),
+            )
+            .collect(),
         profile,
         timing: Timing::of(profile),
         seed: u64::from_le_bytes(seed),

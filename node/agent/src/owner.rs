@@ -329,9 +329,10 @@ impl Owner {
             .networks
             .values()
             .any(|one| one.spec.is_lan());
-        if let Err(refusal) =
-            hello.check_version(services.values().map(|spec| &**spec), has_lan_network)
-        {
+        if let Err(refusal) = hello.check_version(
+            services.values().map(|spec| &**spec),
+            has_lan_network || self.view.borrow().uses_zones(),
+        ) {
             return request.reply.refuse(refusal);
         }
         let ticket = self.new_ticket();

@@ -9,7 +9,7 @@ use shoal_options::{agent::AgentArgs, page_args::PageArgs};
 use super::{
     DemoArgs, Parts, backup, completion, compose, conflicts, connect, events, export, file, import,
     join, lock, machine, network, node, ps, quota, record, service, session::Session, snapshot,
-    stack, swarm, token, top, user, version, volume, voters, why,
+    stack, swarm, token, top, user, version, volume, voters, why, zone,
 };
 use crate::ui;
 
@@ -87,6 +87,9 @@ pub(super) enum TopCommand {
     /// Manage the voters: the nodes that decide which node may run a singleton
     #[command(subcommand)]
     Voters(voters::VotersCommand),
+    /// Show zones: groups of machines behind one uplink
+    #[command(subcommand)]
+    Zone(zone::ZoneCommand),
     /// Show changes in the cluster, and events of this machine's container engine
     Events(events::EventsArgs),
     /// Record what happens to the cluster, so that the simulator can replay it
@@ -137,6 +140,7 @@ pub(super) async fn dispatch(
         TopCommand::Volume(command) => volume::run(session, command).await,
         TopCommand::Snapshot(command) => snapshot::run(session, command).await,
         TopCommand::Backup(command) => backup::run(session, command).await,
+        TopCommand::Zone(command) => zone::run(session, command).await,
         TopCommand::Voters(command) => voters::run(session, command).await,
         TopCommand::Events(args) => events::run(session, args).await,
         TopCommand::Record(args) => record::run(session, args).await,

@@ -22,6 +22,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "node",
             "swarm",
             "voters",
+            "zone",
             "conflicts",
             "agent",
         ],

@@ -58,6 +58,7 @@ mod voters;
 mod wait;
 mod why;
 mod x_shoal;
+mod zone;
 
 #[cfg(test)]
 mod tests;

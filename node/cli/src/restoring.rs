@@ -326,3 +326,19 @@ pub(super) async fn start(
     })
     .await
 }
+
+impl Machine {
+    pub(super) fn is_up(&self) -> bool {
+        self.object.status.state == "ready"
+    }
+
+    /// Workers keep the copies of their zone.
+    pub(super) fn may_keep_copies(&self) -> bool {
+        self.object.spec.role == "manager"
+            || self
+                .object
+                .spec
+                .labels
+                .contains_key(shoal_scheduler::spec::zone::LABEL)
+    }
+}

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use shoal_api_types::jobs::{FoundSnapshot, Job};
+use shoal_api_types::objects::Service;
 use shoal_api_types::objects::Volume;
 use shoal_client::{
     error::{CliError, each},
@@ -111,10 +112,8 @@ async fn all(
         restoring::machines(session).await?,
         Job::ListSnapshots { service },
     );
-    let managers = machines
-        .into_iter()
-        .filter(|one| one.object.spec.role == "manager");
-    let answers = stream::iter(managers).map(async |machine| match machine.is_ready {
+    let keepers = machines.into_iter().filter(Machine::may_keep_copies);
+    let answers = stream::iter(keepers).map(async |machine| match machine.is_up() {
         true => (job(session, Some(&machine.id), &listing).await, machine),
         false => (Err(CliError::failed("it is down")), machine),
     });
@@ -153,6 +152,34 @@ fn find<'a>(
     })
 }
 
+/// The zone of a snapshot, if its service runs for each zone. Fails in other zones: they don't know what depends on it.
+async fn own_zone<'a>(
+    session: &Session,
+    keeper: &'a Machine,
+    found: &FoundSnapshot,
+) -> Result<Option<&'a str>, CliError> {
+    let (name, _) = found.slot.rsplit_once('.').unwrap_or_default();
+    let services: Vec<Service> = session.client.get("/services?all=true").await?;
+    if !services
+        .iter()
+        .any(|one| one.spec.name == name && one.spec.is_per_zone())
+    {
+        return Ok(None);
+    }
+    let me = session
+        .client
+        .get(Target::new("/nodes").segment(&crate::tasks::own_node(session).await?))
+        .await?;
+    match crate::zone::of(&keeper.object) {
+        zone if zone == crate::zone::of(&me) => Ok(Some(zone)),
+        zone => Err(CliError::failed(format!(
+            "the snapshot belongs to zone {}: run this on a manager there. To get one: shoal node promote {}",
+            harmless(zone),
+            keeper.name
+        ))),
+    }
+}
+
 async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let (all, now) = (all(session, args.service).await?, (session.now)());
     let rows = all.into_iter().map(|(machine, one)| {
@@ -183,6 +210,7 @@ async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
     let all = all(session, None).await?;
     each(ids, async |id: &String| {
         let (machine, found) = find(&all, id)?;
+        own_zone(session, machine, found).await?;
         let target = Target::new("/shoal/v1/snapshots/forget").with("snapshot", &found.name);
         session.client.post(&target, None).await?;
         let snapshot = found.name.clone();
@@ -199,18 +227,15 @@ async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
 
 async fn verify(session: &mut Session, service: Option<String>) -> Result<(), CliError> {
     let (verifying, mut count, mut failures) = (Job::VerifyCopies { service }, 0, Vec::new());
-    for Machine {
-        id,
-        name,
-        is_ready,
-        object,
-        ..
-    } in restoring::machines(session).await?
+    for machine in restoring::machines(session)
+        .await?
+        .into_iter()
+        .filter(Machine::may_keep_copies)
     {
-        let results: Result<Vec<(String, Option<String>)>, _> = match is_ready {
+        let (is_up, Machine { id, name, .. }) = (machine.is_up(), machine);
+        let results: Result<Vec<(String, Option<String>)>, _> = match is_up {
             true => job(session, Some(&id), &verifying).await,
-            false if object.spec.role == "manager" => Err(CliError::failed("it is down")),
-            false => continue,
+            false => Err(CliError::failed("it is down")),
         };
         for (slot, failure) in
             results.unwrap_or_else(|error| vec![("copies".to_owned(), Some(error.to_string()))])
@@ -262,6 +287,7 @@ pub(super) fn name_of(known: &Volume) -> String {
 async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliError> {
     let all = all(session, None).await?;
     let (keeper, found) = find(&all, &args.snapshot)?;
+    let zone = own_zone(session, keeper, found).await?;
     let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
     let mut known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     known.retain(|one| !one.is_left && found.volumes.contains(&name_of(one)));
@@ -286,7 +312,8 @@ async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliErro
             "no slot of service {name} writes to the snapshot's volumes: {names}"
         ))));
     }
-    let machines = restoring::machines(session).await?;
+    let mut machines = restoring::machines(session).await?;
+    machines.retain(|one| zone.is_none_or(|zone| zone == crate::zone::of(&one.object)));
     let is_free = |machine: &&Machine| {
         Some(machine.id.as_str()) == home || known.iter().all(|one| one.node_id != machine.id)
     };

@@ -62,6 +62,10 @@ pub(crate) struct TaskListArgs {
 pub(crate) struct Names {
     services: BTreeMap<String, String>,
     nodes: BTreeMap<String, String>,
+    /// The nodes that have a zone.
+    zones: BTreeMap<String, String>,
+    /// The services that run in each zone.
+    per_zone: BTreeSet<String>,
 }
 
 impl Names {
@@ -70,6 +74,23 @@ impl Names {
         let services: Vec<Service> = session.client.get("/services?all=true").await?;
         let nodes: Vec<Node> = session.client.get("/nodes").await?;
         Ok(Self {
+            zones: nodes
+                .iter()
+                .filter_map(|one| {
+                    Some((
+                        one.id.clone(),
+                        one.spec
+                            .labels
+                            .get(shoal_scheduler::spec::zone::LABEL)?
+                            .clone(),
+                    ))
+                })
+                .collect(),
+            per_zone: services
+                .iter()
+                .filter(|one| one.spec.is_per_zone())
+                .map(|one| one.id.clone())
+                .collect(),
             services: services
                 .into_iter()
                 .map(|one| (one.id, one.spec.name.clone()))
@@ -125,7 +146,14 @@ pub(crate) async fn print(
         true => Names::default(),
         false => Names::fetch(session).await?,
     };
-    let name = |task: &Task| task_name(task, &names);
+    let name = |task: &Task| match names
+        .zones
+        .get(&task.node_id)
+        .filter(|_| names.per_zone.contains(&task.service_id))
+    {
+        Some(zone) => format!("{}@{}", task_name(task, &names), harmless(zone)),
+        None => task_name(task, &names),
+    };
     tasks.sort_by(|a, b| {
         natural::compare(&name(a), &name(b))
             .then_with(|| Reverse(recency(a)).cmp(&Reverse(recency(b))))
@@ -148,6 +176,15 @@ pub(crate) async fn print(
     }
     if !args.no_trunc {
         print_whole_reasons(session, &tasks, &names)?;
+    }
+    if !names.zones.is_empty() {
+        let zones: Vec<_> = session.client.get(crate::zone::PATH).await?;
+        for service in BTreeSet::from_iter(tasks.iter().map(|task| names.service(&task.service_id)))
+        {
+            crate::zone::notes(&zones, service)
+                .iter()
+                .try_for_each(|line| session.out.note(line))?;
+        }
     }
     let failed = tasks.iter().filter(|task| {
         matches!(

@@ -54,6 +54,9 @@ pub(crate) struct CreateArgs {
     /// How many machines can join with the token
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     uses: u32,
+    /// Put the machines that join with this token into a zone
+    #[arg(long, value_parser = shoal_scheduler::spec::zone::parse)]
+    zone: Option<String>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -97,6 +100,7 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
     let target = Target::new(PATH)
         .with("ttl", args.ttl.0.map_or(0, |span| span.as_secs()))
         .with("uses", args.uses)
+        .maybe("zone", args.zone)
         .concern(args.write);
     let answer = session.client.post(&target, None).await?;
     let token = &answer.read::<NewToken>()?.token;

@@ -36,6 +36,11 @@ enum WhyFormat {
 
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliError> {
+    if let Some((subject, zone)) = args.subject.split_once('@') {
+        return Err(CliError::failed(harmless(&format!(
+            "each zone places its own tasks: type `shoal why {subject}` on a machine of {zone}"
+        ))));
+    }
     let path = Target::new("/shoal/v1/why");
     let target = match split_slot(&args.subject) {
         Some((service, slot)) => path.segment(service).segment(slot),
@@ -74,7 +79,7 @@ pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliE
     let subject = harmless(&args.subject);
     match slots.last().map(|last| last.not_shown) {
         None => session.out.note(&format!(
-            "{subject} has no slots now, for example because it is scaled to 0"
+            "{subject} has no slots now, for example because it is scaled to 0, or runs only in other zones"
         )),
         Some(0) => Ok(()),
         Some(others) => session.out.note(&format!(

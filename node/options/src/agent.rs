@@ -86,6 +86,9 @@ pub struct AgentArgs {
         value_parser = key_value
     )]
     pub label: Vec<(String, String)>,
+    /// Zone of this node, such as shop-7: the machines behind one uplink. Ignored if the node has a zone
+    #[arg(long, env = "SHOAL_ZONE", value_parser = shoal_scheduler::spec::zone::parse)]
+    pub zone: Option<String>,
     /// Generic resource of the machine, such as GPU=2 or GPU=uuid1; may be repeated
     #[arg(
         long,

@@ -32,6 +32,9 @@ pub struct Launch {
     pub node: NodeId,
     /// Name of that node.
     pub node_name: String,
+    /// The labels of the node when the task was started, for templates.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_labels: BTreeMap<String, String>,
     /// Hash of the service's task template.
     pub template: u64,
     /// Identifies the update that created the task, as in [`TaskReport::update`]. 0 if an older version stored this.
@@ -189,6 +192,7 @@ mod tests {
                 slot,
                 node: NodeId::from_bytes([3; 16]),
                 node_name: "pi".into(),
+                node_labels: Default::default(),
                 neighbours: Vec::new(),
                 files: Default::default(),
                 volumes: BTreeSet::new(),

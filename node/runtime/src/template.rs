@@ -3,6 +3,7 @@
 //! Supported everywhere: `{{.Service.ID}}`, `.Service.Name`, `.Service.Labels.NAME`, `.Node.ID`,
 //! `.Node.Hostname`, `.Node.Platform.Architecture`, `.Node.Platform.OS`, `.Task.ID`, `.Task.Name`,
 //! `.Task.Slot` (a node's id for a global service), and `{{index .Service.Labels "NAME"}}`.
+//! Shoal adds `.Node.Zone` and `.Node.Labels`.
 //!
 //! Supported only in the content of configs and secrets: `{{secret "TARGET"}}`, `{{config
 //! "TARGET"}}` and `{{env "NAME"}}` of the same task.
@@ -90,17 +91,21 @@ impl<'a> Template<'a> {
 
     fn value(&self, action: &str) -> Result<String, String> {
         let launch = self.launch;
-        let labels = &launch.spec.labels;
+        let (owner, field, labels) = match action
+            .trim_start_matches("index")
+            .trim_start()
+            .starts_with(".Node.Labels")
+        {
+            true => ("node", ".Node.Labels", &launch.node_labels),
+            false => ("service", ".Service.Labels", &launch.spec.labels),
+        };
         if let Some(name) = action.strip_prefix("index ") {
-            let name = name
-                .trim()
-                .strip_prefix(".Service.Labels")
-                .unwrap_or("?")
-                .trim();
+            let name = name.trim().strip_prefix(field).unwrap_or("?").trim();
             let name = name
                 .strip_prefix('"')
                 .and_then(|name| name.strip_suffix('"'));
-            let name = name.ok_or("index takes .Service.Labels and a name in quotes")?;
+            let name =
+                name.ok_or("index takes .Service.Labels or .Node.Labels, and a name in quotes")?;
             // As in Go: a map gives an empty string for a missing key.
             return Ok(labels.get(name).cloned().unwrap_or_default());
         }
@@ -110,6 +115,7 @@ impl<'a> Template<'a> {
         Ok(match action {
             ".Service.ID" => launch.service.to_string(),
             ".Service.Name" => launch.service_name.clone(),
+            ".Node.Zone" => shoal_scheduler::spec::zone::of(&launch.node_labels).to_owned(),
             ".Node.ID" => launch.node.to_string(),
             ".Node.Hostname" => launch.node_name.clone(),
             ".Node.Platform.Architecture" => kernel_word(self.architecture).to_owned(),
@@ -117,11 +123,14 @@ impl<'a> Template<'a> {
             ".Task.ID" => launch.task.to_string(),
             ".Task.Name" => launch.task_name(),
             ".Task.Slot" => launch.slot_name(),
-            other => match other.strip_prefix(".Service.Labels.") {
+            other => match other
+                .strip_prefix(field)
+                .and_then(|rest| rest.strip_prefix('.'))
+            {
                 Some(name) => labels
                     .get(name)
                     .cloned()
-                    .ok_or_else(|| format!("the service has no label {name}"))?,
+                    .ok_or_else(|| format!("the {owner} has no label {name}"))?,
                 None => return Err(format!("{other:?} is not supported")),
             },
         })
@@ -174,6 +183,7 @@ pub fn host_name(spec: &Arc<ServiceSpec>, task: &TaskReport, node: &NodeView) ->
         run: task.run,
         node: node.id,
         node_name: node.hostname.clone(),
+        node_labels: node.spec.labels.clone(),
         spec: spec.clone(),
         template: task.template,
         update: 0,

@@ -113,7 +113,7 @@ impl Calls {
         };
         let relays = view.nodes.values().filter(can_relay);
         let mut relays: Vec<_> = relays
-            .filter_map(|node| Some((self.round_trip(node.id)?, node.id)))
+            .filter_map(|node| Some((self.endpoint.cost_of_relay(node.id, to)?, node.id)))
             .collect();
         relays.sort_unstable();
         for (_, relay) in relays.into_iter().take(RELAYS_MAX) {

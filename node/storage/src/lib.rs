@@ -30,6 +30,7 @@ mod survey;
 mod upkeep;
 pub mod vault;
 mod wire;
+mod zones;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -171,8 +172,13 @@ impl Storage {
             .send_replace(data.reports.get(&shared.me()).cloned().unwrap_or_default());
         self.set_data(data);
         let report = shared.report.subscribe();
-        let work =
-            async move { tokio::join!(backups::scheduled::run(&shared), upkeep::run(&shared)) };
+        let work = async move {
+            tokio::join!(
+                backups::scheduled::run(&shared),
+                upkeep::run(&shared),
+                zones::create_keys(&shared)
+            )
+        };
         self.0
             .threads
             .spawn(self.0.stop.clone().run_until_cancelled_owned(work));

@@ -66,6 +66,11 @@ impl Storage {
                 {
                     Err(CopyFailure::lasting(LOCKED.to_owned()))
                 }
+                (Some(request), Ok(_))
+                    if crate::zones::allows(&shared.view.borrow(), from, &request) =>
+                {
+                    Ok(request)
+                }
                 (Some(request), Ok(_)) => shared.check_sender(from).map(|()| request),
             };
             serve(&shared, from, request, send, recv).await;
@@ -207,7 +212,7 @@ async fn serve(
                 )
                 .await
             }
-            Ok(Request::CreateKey) => wire::answer(send, &shared.create_key().await).await,
+            Ok(Request::CreateKey) => wire::answer(send, &shared.create_key(None).await).await,
             Ok(Request::Job(job)) => {
                 wire::answer(send, &super::doing_jobs::run(job, shared).await).await
             }

@@ -31,9 +31,11 @@ pub struct Granted {
     /// What was on the disk then.
     kept: Kept,
     table: Table,
+    /// The encoded leases that the node had granted as a voter of its zone.
+    pub(crate) zone: Vec<u8>,
 }
 
-numbered!(Granted { 1 kept, 2 table });
+numbered!(Granted { 1 kept, 2 table, 3 zone });
 
 impl Granted {
     /// The leases, for the run that starts with this state. `None`: the state is not the one that the last run has
@@ -101,6 +103,7 @@ impl Voter {
         Granted {
             kept: self.kept.clone(),
             table: self.table.clone(),
+            zone: Vec::new(),
         }
     }
 

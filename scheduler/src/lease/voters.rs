@@ -105,6 +105,19 @@ impl Voters {
         Self::first_of(epoch.saturating_add(1), starter, length)
     }
 
+    /// The first set of a zone. Its leases have higher numbers than those of `after`. Two nodes that found a zone with the
+    /// same members make the same set.
+    pub(crate) fn of_zone(members: Vec<VoterId>, after: &Self) -> Option<Self> {
+        let starter = VoterId {
+            node: members.first()?.node,
+            store: members.iter().fold(0, |all, one| all ^ one.store),
+        };
+        Some(Self {
+            members,
+            ..Self::forced_by(starter, Some(after))
+        })
+    }
+
     fn first_of(epoch: u64, starter: VoterId, length: Duration) -> Self {
         Self {
             number: SetNumber {
@@ -136,7 +149,7 @@ impl Voters {
     }
 
     /// Whether this set belongs to another epoch than `other`, or to another start of the same epoch.
-    pub(super) const fn is_of_another_epoch(&self, other: &Self) -> bool {
+    pub(crate) const fn is_of_another_epoch(&self, other: &Self) -> bool {
         self.number.epoch != other.number.epoch || self.number.starter != other.number.starter
     }
 

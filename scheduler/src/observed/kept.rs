@@ -33,6 +33,7 @@ pub(crate) enum Content {
     UnreadableTasks(DecodeError),
     /// Sorted, and without duplicates.
     Confirmations(Vec<Confirmation>),
+    Zone(Box<super::ZoneReport>),
     Other,
 }
 
@@ -57,6 +58,7 @@ impl From<Record> for KeptRecord {
                 all.shrink_to_fit();
                 Content::Confirmations(all)
             }
+            Topic::ZONE => Content::Zone(Box::new(super::ZoneReport::read(&record.body))),
             _ => Content::Other,
         };
         let digests = (record.digest(), record.leaf());

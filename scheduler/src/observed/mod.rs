@@ -7,6 +7,7 @@ pub(crate) mod kept;
 mod moves;
 mod signed;
 mod status;
+mod zone;
 
 use imbl::OrdMap;
 use kept::Content;
@@ -17,6 +18,7 @@ pub use signed::{PlainVerifier, Verifier};
 pub use status::{
     Confirmation, GUESTS_MAX, Guest, PORTS_MAX, Phase, PortTrouble, REFUSALS_MAX, Refusal, Status,
 };
+pub(crate) use zone::ZoneReport;
 
 use crate::registry::DigestTree;
 
@@ -50,6 +52,8 @@ impl Topic {
     pub const GUESTS: Self = Self(6);
     /// A list of [`MoveReport`].
     pub const MOVES: Self = Self(7);
+    /// A node's links to other zones, and whom it misses in its own.
+    pub const ZONE: Self = Self(8);
 }
 
 /// A node's report about one topic.
@@ -155,6 +159,13 @@ impl Observed {
     fn topics_of(&self, node: &NodeId) -> impl Iterator<Item = Topic> + '_ {
         let topics = (*node, Topic(0))..=(*node, Topic(u8::MAX));
         self.records.range(topics).map(|((_, topic), _)| *topic)
+    }
+
+    pub(crate) fn zone_report(&self, node: &NodeId) -> Option<&ZoneReport> {
+        match self.records.get(&(*node, Topic::ZONE))?.content() {
+            Content::Zone(report) => Some(report),
+            _ => None,
+        }
     }
 
     fn drop_record(&mut self, name: (NodeId, Topic)) {

@@ -27,6 +27,7 @@ use crate::{
 impl Peer {
     /// Answers a question of another peer.
     pub(super) fn question(&mut self, from: NodeId, ticket: Ticket, bytes: &[u8]) {
+        self.out.rumours.source = Some(from);
         let answer = match open_message::<Question>(bytes) {
             Ok(question) => self.answer_to(from, ticket, question),
             Err(error) => {
@@ -63,7 +64,9 @@ impl Peer {
                     &observed,
                 );
                 found.is_settled = self.known.life.is_settled;
-                if members != self.known.nodes.membership.digest() {
+                if members != self.known.nodes.membership.digest()
+                    && !self.known.desired.is_distant(&from)
+                {
                     found.members = swim::encoded_members(&self.known.nodes);
                 }
                 Some(Answer::Differences(found))
@@ -101,8 +104,17 @@ impl Peer {
             }
             Question::Lease(question) => {
                 let (known, out) = (&mut self.known, &mut self.out);
-                self.leases.question(known, out, from, ticket, question)
+                self.leases
+                    .cluster
+                    .question(known, out, from, ticket, question)
             }
+            Question::ZoneLease { zone, question } => self.leases.zone_question(
+                &mut self.known,
+                &mut self.out,
+                from,
+                ticket,
+                (&zone, question),
+            ),
             Question::Unknown => {
                 tracing::debug!(%from, "a peer asked something that only newer versions know: telling the peer");
                 Some(Answer::NotUnderstood)
@@ -118,6 +130,7 @@ impl Peer {
                     .membership
                     .heard_from(from, self.known.clock.now);
                 self.out.rumours.heard_from = Some(from);
+                self.out.rumours.source = Some(from);
                 let writes = returning::admissible(&self.known.desired, &from, rumour.writes);
                 self.take_writes(writes);
                 self.take_records(rumour.records);
@@ -131,6 +144,7 @@ impl Peer {
         let Some(call) = self.calls.under_way.remove(&call) else {
             return;
         };
+        self.out.rumours.source = Some(call.peer);
         let answer = bytes.and_then(|bytes| match open_message::<Answer>(bytes) {
             Ok(answer) => {
                 calls::note_answer_time(&mut self.known, &call);
@@ -155,7 +169,13 @@ impl Peer {
                     answer.as_ref(),
                 );
             }
-            Purpose::Lease => self.leases.answered(&mut self.known, call.peer, answer),
+            Purpose::Lease => self
+                .leases
+                .cluster
+                .answered(&mut self.known, call.peer, answer),
+            Purpose::ZoneLease => self
+                .leases
+                .zone_answered(&mut self.known, call.peer, answer),
             Purpose::Compare => self.compared(call.peer, answer),
             Purpose::Trade => self.traded(call.peer, answer),
             Purpose::Members => self.members_compared(call.peer, answer),
@@ -172,7 +192,8 @@ impl Peer {
             .under_way
             .iter()
             .filter(|(_, call)| {
-                let is_lost = call.purpose != Purpose::Lease && !presence.is_alive(&call.peer);
+                let is_lost = !matches!(call.purpose, Purpose::Lease | Purpose::ZoneLease)
+                    && !presence.is_alive(&call.peer);
                 call.deadline <= now || is_lost
             })
             .map(|(ticket, _)| *ticket)

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use shoal_membership::NodeId;
 
+use super::members::distant;
 use super::{
     Effect, Peer, Ticket,
     members::{evicting::key_of, introducing, returning, swim},
@@ -92,6 +93,10 @@ impl Peer {
             self.known.nodes.roster_changed(&self.known.desired);
             self.known.all_running_slots_changed();
         }
+        if touched.zones {
+            distant::zones_changed(&mut self.known);
+            self.known.sort_reports_by_zone();
+        }
         if touched.purges {
             self.apply_purges();
         }
@@ -102,7 +107,7 @@ impl Peer {
             .tokens
             .entries_changed(&self.known.clock, changed);
         if changed.iter().any(|key| key.kind == kind::VOTERS) {
-            self.leases.entry_changed(&mut self.known);
+            self.leases.cluster.entry_changed(&mut self.known);
         }
         if changed.iter().any(Key::says_whom_to_trust) {
             endorsing::authority_changed(&self.known.desired, &mut self.out);
@@ -137,6 +142,9 @@ impl Peer {
             .contact
             .partitions
             .keep_only(|node| members.contains_key(node));
+        if self.known.desired.catalog.uses_zones() {
+            distant::zones_changed(&mut self.known);
+        }
         swim::meet_readmitted(
             &mut self.known,
             &mut self.out,
@@ -144,7 +152,7 @@ impl Peer {
             &mut self.calls,
             &members,
         );
-        self.leases.members_changed(&self.known.clock);
+        self.leases.cluster.members_changed(&self.known.clock);
         // News about a new member was dropped if it came before the admission. So compare member lists soon.
         self.sync.members_changed(self.known.clock.now.monotonic);
         if revoked.contains(&self.known.me()) && !self.known.desired.was_removed {

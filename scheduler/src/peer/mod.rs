@@ -61,7 +61,7 @@ use shoal_membership::{NodeId, Now};
 
 use crate::order::{Order, OrderError};
 use knowledge::Knowledge;
-use leases::Leases;
+use leases::Chains;
 use members::{
     Members, evicting::Evicting, introducing, stopping, swim, tokens::Tokens, vouching::Vouching,
 };
@@ -89,7 +89,7 @@ pub struct Peer {
     purging: Purging,
     endorsing: Endorsing,
     members: Members,
-    leases: Leases,
+    leases: Chains,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
 }
@@ -112,6 +112,9 @@ impl Peer {
     pub fn awake(config: Config, memory: &Memory, snapshot: &Snapshot, now: Now) -> Self {
         let mut peer = Self::blank(config, memory, Some(&snapshot.members), now);
         snapshot.restore(&mut peer.known, &mut peer.out, memory);
+        if peer.known.desired.catalog.uses_zones() {
+            members::distant::zones_changed(&mut peer.known);
+        }
         let interval = peer.known.config.timing.member_sync_interval;
         let jitter = peer.out.rng.random_range(0..1_000);
         peer.sync.assume_settled(interval, jitter, now.monotonic);
@@ -134,9 +137,15 @@ impl Peer {
     ) -> Self {
         let mut out = Outbox::new(config.seed);
         let running = Running::new(config.timing.hold_down);
-        let mut leases = Leases::new(config.secret.node_id(), config.seed, memory, now.boot);
+        let mut leases = Chains::new(
+            config.secret.node_id(),
+            config.seed,
+            memory,
+            &mut out,
+            now.boot,
+        );
         let mut known = Knowledge::new(config, memory, snapshot, out.rng.random(), now);
-        leases.note_voters(&mut known);
+        leases.cluster.note_voters(&mut known);
         Self {
             known,
             out,
@@ -151,6 +160,8 @@ impl Peer {
                 evicting: Evicting::new(memory.silences.clone(), now.monotonic),
                 vouching: Vouching::default(),
                 tokens: Tokens::default(),
+                linking: Default::default(),
+                distant: Default::default(),
             },
             leases,
             view_based_on: None,
@@ -215,9 +226,14 @@ impl Peer {
         let (known, out) = (&mut self.known, &mut self.out);
         match input {
             Input::Tick => {}
-            Input::Datagram { from, bytes } => {
-                swim::datagram(known, out, &mut self.sync, from, &bytes)
-            }
+            Input::Datagram { from, bytes } => members::datagrams::receive(
+                known,
+                out,
+                (&mut self.sync, &mut self.calls),
+                &mut self.members.linking,
+                from,
+                &bytes,
+            ),
             Input::Rumour { from, bytes } => self.rumour(from, &bytes),
             Input::Question {
                 from,
@@ -263,7 +279,7 @@ impl Peer {
                 introducing::own_addresses_changed(&mut known.nodes, &known.clock, addresses)
             }
             Input::ClockSet { was, up } => self.clock_set(was, up),
-            Input::OutOfReach(nodes) => known.contact.out_of_reach(&nodes),
+            Input::OutOfReach(nodes) => members::relaying::out_of_reach(known, &nodes),
             Input::StopNode => stopping::stop_with_tasks(known, out, &mut self.members.evicting),
             Input::LeaveCluster => {
                 known.life.leaves_cluster = true;
@@ -305,6 +321,11 @@ impl Peer {
         self.known.life.idle_until = None;
         self.out
             .record_fact(&self.known.desired, key, Some(payload));
+    }
+
+    /// Notes how many bytes the driver has exchanged with nodes of other zones since it started.
+    pub fn count_uplink_bytes(&mut self, bytes: u64) {
+        self.known.nodes.uplinks.bytes = bytes;
     }
 
     /// The next effect to carry out, if any. Call this until it returns `None`.

@@ -84,6 +84,11 @@ impl Peer {
         if self.known.poll_apart() {
             self.out.publisher.apart_changed();
         }
+        super::members::introducing::enter_zone(&mut self.known, &mut self.out);
+        self.members.linking.poll(&mut self.known, &mut self.out);
+        if self.members.distant.poll(&mut self.known, &mut self.out) {
+            self.members.linking.review(&self.known);
+        }
         self.give_up_calls();
         self.poll_return();
         self.waiting_writes.poll(&self.known, &mut self.out);
@@ -150,7 +155,17 @@ impl Peer {
     #[must_use]
     pub fn deadlines_except_membership(&self) -> [(&'static str, Option<Duration>); 19] {
         [
-            ("presence", self.known.nodes.presence_due),
+            (
+                "presence",
+                [
+                    self.known.nodes.presence_due,
+                    self.members.linking.deadline(),
+                    self.members.distant.deadline(&self.known),
+                ]
+                .into_iter()
+                .flatten()
+                .min(),
+            ),
             (
                 "announce",
                 self.known

@@ -85,7 +85,24 @@ impl Peer {
     /// How long the driver must wait for the answer to a question.
     #[must_use]
     pub fn question_timeout(&self) -> Duration {
-        self.known.config.timing.question_timeout
+        let usual = self.known.config.timing.question_timeout;
+        if self.known.desired.catalog.zones().len() > 1 {
+            usual.max(calls::DISTANT_TIMEOUT)
+        } else {
+            usual
+        }
+    }
+
+    /// The zone of a node.
+    #[must_use]
+    pub fn zone_of(&self, node: &NodeId) -> &str {
+        self.known.desired.catalog.zone_of(node)
+    }
+
+    /// The state of each zone.
+    #[must_use]
+    pub fn zones(&self) -> Vec<crate::view::ZoneView> {
+        viewing::zones::all(&self.known)
     }
 
     /// The slots of a service in the current plan.
@@ -220,7 +237,7 @@ impl Peer {
     /// The nodes that vote on the leases of singletons. `None`: this node knows none.
     #[must_use]
     pub fn voters(&self) -> Option<VotersView> {
-        self.leases.voters(&self.known)
+        self.leases.cluster.voters(&self.known)
     }
 
     /// Who has the lease of this service, and until when. `None`: the service is not a singleton, or this node does not
@@ -261,7 +278,7 @@ impl Peer {
             ),
             queue(
                 "questions about leases that wait for the disk",
-                self.leases.waiting(),
+                self.leases.cluster.waiting(),
                 leases::WAITING_MAX,
             ),
             queue("questions given up", self.calls.given_up, 0),

@@ -73,6 +73,7 @@ impl Snapshot {
         known.desired.catalog = self.catalog.clone();
         known.nodes.presence = self.presence.clone().without(&me, now);
         known.nodes.living = self.living.clone().without(&me);
+        known.nodes.living_here = known.nodes.living.clone();
         known.tasks.reports = self.reports.clone();
         known.tasks.reports.remove(&me);
         known.placing = Placing::with(self.input.clone(), self.plan.clone());

@@ -4,6 +4,7 @@ pub(super) mod addresses;
 mod copies;
 mod warnings;
 pub(super) mod whole;
+pub(super) mod zones;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,7 +87,7 @@ pub(super) fn task_views(known: &Knowledge) -> BTreeMap<TaskKey, TaskView> {
             .presence
             .speaks_for(node, reports.incarnation, now)
             || known.nodes.status_of(&known.clock, node) == NodeStatus::Away;
-        reports.tasks.iter().map(move |report| TaskView {
+        reports.all().map(move |report| TaskView {
             node: *node,
             report: known
                 .clock

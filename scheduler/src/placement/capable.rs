@@ -20,3 +20,13 @@ pub fn may_run(spec: &ServiceSpec, id: NodeId, node: &Node) -> bool {
 pub fn may_be_drawn(spec: &ServiceSpec) -> bool {
     Demand::of(spec).may_be_drawn()
 }
+
+/// Whether a node meets the constraints of a service.
+#[must_use]
+pub fn meets_constraints(spec: &ServiceSpec, id: NodeId, node: &Node) -> bool {
+    spec.task_template
+        .placement
+        .constraints
+        .iter()
+        .all(|text| crate::spec::Constraint::parse(text).is_ok_and(|one| one.is_met_by(id, node)))
+}

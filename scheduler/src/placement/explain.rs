@@ -78,6 +78,11 @@ pub struct NodeExplanation {
 /// plans.
 #[must_use]
 pub fn explain(input: &Input, plan: &Plan, service: ServiceId, slot: Slot) -> Option<Explanation> {
+    if let Some(parts) = super::zones::split(input) {
+        return parts
+            .iter()
+            .find_map(|part| explain(part, plan, service, slot));
+    }
     let mut planner = Planner::default();
     let grouped = super::grouping::Grouped::of(input);
     let (walked, leader) = (&*grouped.input, grouped.leader_of(service));

@@ -44,6 +44,7 @@ mod shortlist;
 mod spread;
 mod walk;
 mod weight;
+mod zones;
 
 #[cfg(test)]
 mod moves;
@@ -58,7 +59,7 @@ mod situations;
 #[cfg(test)]
 mod vectors;
 
-pub use capable::{may_be_drawn, may_run};
+pub use capable::{may_be_drawn, may_run, meets_constraints};
 pub use explain::{Explanation, NodeExplanation, explain};
 pub(crate) use grouping::groups_of;
 pub use input::{
@@ -75,6 +76,7 @@ pub use rung::rung;
 pub use score::score;
 pub use sharing::groups;
 pub use weight::Weight;
+pub use zones::in_zone;
 
 /// Works out the plan for this input. To plan repeatedly, use a [`Planner`]: it makes the same plans faster.
 #[must_use]

@@ -53,6 +53,13 @@ impl Planner {
 
     /// The plan, and `Outcome::is_uniform`.
     pub(super) fn plan_and_uniformity(&mut self, input: &Input) -> (Plan, bool) {
+        if let Some([cluster, zone]) = super::zones::split(input) {
+            let (mut plan, own) = (self.plan_of(&cluster), Self::default().plan_of(&zone));
+            plan.services.extend(own.services);
+            plan.pending.extend(own.pending);
+            plan.pending.sort_by_key(|one| (one.service, one.slot));
+            return (plan, false);
+        }
         let grouped = Grouped::of(input);
         let input = &*grouped.input;
         self.refresh(input);

@@ -53,7 +53,7 @@ impl Admission {
     }
 
     /// The write of the token in the proof.
-    pub(super) fn token(&self) -> Option<Write> {
+    pub(crate) fn token(&self) -> Option<Write> {
         let write: Write = codec::decode(&hex::decode(&self.proof.as_ref()?.0).ok()?).ok()?;
         (write.key.kind == kind::TOKEN).then_some(write)
     }

@@ -35,6 +35,7 @@ pub enum Subject {
 /// | `job` | the node in its name. Any member that is not demoted may remove it | runs are repeated, as if a user had ordered the job again |
 /// | `volume-home` | the node that it names as home, unless demoted. If the key ends with that node's id: any member that is not demoted. Any such member may remove it | a slot's home, until the node that runs the slot claims it back |
 /// | `volume-copy` | any member that is not demoted, since the home writes it for the keeper | data of its choice after a restore |
+/// | `zone-data` | the node in its name. A demoted node's entries count only in its own zone | the homes and copies of that zone |
 /// | `eviction` | any member that is not demoted, since the evicted node is away. That node may remove it, too | the node is off the roster until it has fetched the state again |
 /// | `update` | any member that is not demoted, since all see the same tasks | it pauses, ends or rolls back an update |
 /// | `sealed` | any member that is not demoted, since no node can tell who can open the secret | nodes lose a secret's key, as if the secret were removed |
@@ -53,7 +54,7 @@ pub fn subject(author: NodeId, key: &Key, payload: Option<&[u8]>) -> Subject {
         (kind::FACTS, _) => (is_author(name), Subject::Author),
         (kind::PURGE, _) => (is_author(name), Subject::Cluster),
         (kind::REVOCATION, _) => (is_author(last_part(name)), Subject::Cluster),
-        (kind::JOB, Some(_)) => (is_author(last_part(name)), Subject::Author),
+        (kind::JOB | kind::ZONE_DATA, Some(_)) => (is_author(last_part(name)), Subject::Author),
         (kind::RESIGNATION, _) => {
             let node = name.split('.').next().unwrap_or_default();
             (is_author(node), Subject::Author)
@@ -86,6 +87,7 @@ pub(super) fn is_open_to_demoted(key: &Key) -> bool {
         key.kind.as_str(),
         kind::FACTS
             | kind::JOB
+            | kind::ZONE_DATA
             | kind::RESIGNATION
             | kind::EVICTION
             | kind::DEMOTION

@@ -91,6 +91,11 @@ pub mod kind {
     pub const WITNESS: &str = "witness";
     /// The quota of a namespace. Name: the namespace.
     pub const QUOTA: &str = "quota";
+    /// A volume home or a copy of a service that runs in each zone. Name: the zone, the kind and the name that the entry of
+    /// another service would have, and the id of the node that wrote it, with dots between them.
+    pub const ZONE_DATA: &str = "zone-data";
+    /// The first voters of a zone. Name: the zone.
+    pub const ZONE_VOTERS: &str = "zone-voters";
 }
 
 impl Key {

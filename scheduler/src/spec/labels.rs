@@ -6,18 +6,20 @@ use super::{ServiceSpec, SpecError};
 /// The beginning of the names of Shoal's own labels.
 const OWN: &str = "shoal.";
 /// The labels of a service that change what Shoal does.
-const SETTINGS: [&str; 21] = [
+const SETTINGS: [&str; 24] = [
     ServiceSpec::ACME_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
     ServiceSpec::DATA_LABEL,
     ServiceSpec::DEADLINE_LABEL,
     ServiceSpec::DEPENDS_LABEL,
     ServiceSpec::DEVICES_LABEL,
+    ServiceSpec::FIRST_ZONES_LABEL,
     ServiceSpec::GPUS_LABEL,
     ServiceSpec::GROUPS_LABEL,
     ServiceSpec::HOST_LABEL,
     ServiceSpec::KEEP_LABEL,
     ServiceSpec::OVERLAP_LABEL,
+    ServiceSpec::PER_LABEL,
     ServiceSpec::PORT_LABEL,
     ServiceSpec::PRIORITY_LABEL,
     ServiceSpec::PRIVILEGED_LABEL,
@@ -28,6 +30,7 @@ const SETTINGS: [&str; 21] = [
     ServiceSpec::SOCKET_LABEL,
     ServiceSpec::STOP_AFTER_LABEL,
     ServiceSpec::TIME_ZONE_LABEL,
+    ServiceSpec::ZONES_AT_ONCE_LABEL,
 ];
 
 impl ServiceSpec {

@@ -35,6 +35,7 @@ mod validate;
 mod volume_server;
 mod volume_settings;
 mod x_shoal;
+pub mod zone;
 
 pub use cluster::{ClusterSpec, Orchestration, UnusedSettings};
 pub use constraint::{BadConstraint, Constraint};

@@ -189,6 +189,7 @@ impl ServiceSpec {
         }
         self.check_sites()?;
         self.check_cut_off()?;
+        self.check_zones()?;
         self.check_singleton()?;
         self.check_host_access()?;
         self.check_extras()?;

@@ -13,11 +13,13 @@
 //! `Parallelism` workers. It waits for `Monitor` only once, after the last slot.
 
 mod stage;
+pub(crate) mod zones;
 
 use std::{collections::BTreeSet, time::Duration};
 
 pub use stage::{Finding, Stage, UpdateKind};
 
+use crate::task::{TaskReport, TaskState};
 use crate::{
     spec::{FailureAction, UpdateConfig},
     task::{Slot, TaskId},
@@ -217,3 +219,14 @@ impl Rollout<'_> {
 
 #[cfg(test)]
 mod tests;
+
+/// Whether a task ended by itself before it was running, or within the monitor time after it began to run. A task that
+/// could not start because its container engine was lost (`Orphaned`) says nothing about the update.
+pub(crate) fn has_failed(report: &TaskReport, monitor: Duration) -> bool {
+    let has_ended = matches!(
+        report.state,
+        TaskState::Failed | TaskState::Rejected | TaskState::Complete
+    );
+    let ran_for = report.ran_at.map(|at| report.state_at.saturating_sub(at));
+    has_ended && ran_for.is_none_or(|ran_for| ran_for < monitor)
+}

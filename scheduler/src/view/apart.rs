@@ -27,7 +27,10 @@ impl ClusterView {
     /// All pairs that can't reach each other, in order.
     pub fn pairs_apart(&self) -> impl Iterator<Item = SeparatedPair> {
         let pairs = self.nodes.values().flat_map(|one| {
-            let later = one.apart_from.iter().filter(|other| **other > one.id);
+            let later = one
+                .apart_from
+                .iter()
+                .filter(|other| **other > one.id && self.zone_of(**other) == one.spec.zone());
             later.map(|other| [one.id, *other])
         });
         pairs.map(|nodes| SeparatedPair {

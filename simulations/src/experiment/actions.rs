@@ -1,9 +1,15 @@
 //! Applies the plan's deployments and faults to the simulated cluster.
 
+use std::collections::BTreeSet;
+
 use rand::{Rng, RngExt};
 use shoal_scheduler::{
     order::{Order, WriteConcern},
     peer::Peer,
+};
+use shoal_scheduler::{
+    placement,
+    spec::{ServiceSpec, zone},
 };
 
 use super::{Watch, link_faults};
@@ -22,7 +28,7 @@ pub(super) struct ActiveFault<'a> {
 
 /// Orders a service of the plan.
 pub(super) fn deploy(world: &mut World, service: &ServicePlan, nodes: usize, watch: &mut Watch) {
-    let expected = service.tasks(nodes);
+    let expected = expected_tasks(world, service, nodes);
     watch.dissemination.ordered(world, &service.name, expected);
     watch.availability.ordered(&service.name, expected);
     if world.has_rival() {
@@ -71,6 +77,11 @@ pub(super) fn strike(
     let struck = match fault.kind {
         Kind::Links => Vec::new(),
         Kind::Join => outside(world, plan, &fault.machines, number),
+        _ if fault.zone.is_some() => plan
+            .sites()
+            .filter(|site| Some(&site.name) == fault.zone.as_ref())
+            .flat_map(|site| site.machines)
+            .collect(),
         _ => chosen(world, &fault.machines, number, rng),
     };
     link_faults::apply(world, fault, &struck);
@@ -217,6 +228,65 @@ fn outside(world: &World, plan: &Plan, which: &Which, number: u32) -> Vec<usize>
             let all: Vec<usize> = outside.collect();
             let count = (share.0 * all.len() as f64).round() as usize;
             all.into_iter().take(count).collect()
+        }
+    }
+}
+
+fn expected_tasks(world: &World, service: &ServicePlan, nodes: usize) -> u64 {
+    let spec: ServiceSpec = serde_json::from_value(service.spec(nodes)).unwrap_or_default();
+    let suitable = world
+        .machines
+        .iter()
+        .take(nodes)
+        .enumerate()
+        .filter(|(index, machine)| {
+            let (facts, mut labels) = (machine.facts(*index), machine.labels.clone());
+            labels.insert(zone::LABEL.to_owned(), zone::of(&machine.labels).to_owned());
+            placement::meets_constraints(
+                &spec,
+                machine.id(),
+                &placement::Node {
+                    hostname: facts.hostname.clone(),
+                    labels,
+                    facts,
+                    ..Default::default()
+                },
+            )
+        });
+    match (spec.mode.is_global(), spec.is_per_zone()) {
+        (true, _) => suitable.count() as u64,
+        (false, true) => {
+            spec.mode.slots()
+                * BTreeSet::from_iter(suitable.map(|(_, machine)| zone::of(&machine.labels))).len()
+                    as u64
+        }
+        (false, false) => spec.mode.slots(),
+    }
+}
+
+/// Orders an update at the first node that knows the service.
+pub(super) fn update(world: &mut World, service: &ServicePlan, number: usize, nodes: usize) {
+    let mut spec = service.spec(nodes);
+    spec["TaskTemplate"]["ForceUpdate"] = (number + 1).into();
+    if service.updates[number].fails {
+        spec["TaskTemplate"]["ContainerSpec"]["Command"][0] = crate::runtime::CRASHES.into();
+    }
+    for through in (0..nodes).map(|step| (service.through - 1 + step) % nodes) {
+        let view = world.machines[through].peer.as_mut().map(Peer::view);
+        if let Some(known) = view
+            .iter()
+            .flat_map(|view| view.services.values())
+            .find(|one| one.spec.name == service.name)
+        {
+            world.order(
+                through,
+                Order::UpdateService {
+                    service: known.id,
+                    version: known.version,
+                    spec_json: Some(spec.to_string()),
+                },
+            );
+            return;
         }
     }
 }

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use shoal_scheduler::spec::zone;
 use shoal_scheduler::task::{Slot, TaskId};
 
 use super::Measured;
@@ -18,7 +19,7 @@ use crate::{
 #[derive(Debug)]
 struct Service {
     expected: u64,
-    copies: BTreeMap<Slot, usize>,
+    copies: BTreeMap<Place, usize>,
     /// The time up to which the missing slots are counted.
     counted_at: Duration,
     /// The seconds without a task, summed over all slots. They count from the moment at which all slots ran for the
@@ -39,7 +40,7 @@ pub(super) struct Availability {
     services: BTreeMap<String, Service>,
     running: BTreeMap<usize, BTreeSet<TaskId>>,
     /// The service and the slot of each running task. They are kept here because a wiped machine has lost its tasks.
-    slots: BTreeMap<TaskId, (String, Slot)>,
+    slots: BTreeMap<TaskId, (String, Place)>,
     begin: Duration,
 }
 
@@ -94,14 +95,22 @@ impl Availability {
         *before = now;
         for (id, runs) in changes {
             let slot = match runs {
-                true => tasks
-                    .get(&id)
-                    .map(|task| (task.report.service_name.clone(), task.report.slot)),
+                true => tasks.get(&id).map(|task| {
+                    (
+                        task.report.service_name.clone(),
+                        (
+                            task.report.slot,
+                            task.spec
+                                .is_per_zone()
+                                .then(|| zone::of(&world.machines[machine].labels).to_owned()),
+                        ),
+                    )
+                }),
                 false => self.slots.remove(&id),
             };
             let Some((name, slot)) = slot else { continue };
             if let Some(service) = self.services.get_mut(&name) {
-                service.change(slot, runs, world.now());
+                service.change(slot.clone(), runs, world.now());
             }
             if runs {
                 self.slots.insert(id, (name, slot));
@@ -170,7 +179,7 @@ impl Service {
         self.counted_at = now;
     }
 
-    fn change(&mut self, slot: Slot, runs: bool, now: Duration) {
+    fn change(&mut self, slot: Place, runs: bool, now: Duration) {
         self.pass(now);
         let copies = self.copies.entry(slot).or_default();
         match runs {
@@ -193,3 +202,6 @@ impl Service {
         }
     }
 }
+
+/// A slot, and its zone if each zone has one of its own.
+type Place = (Slot, Option<String>);

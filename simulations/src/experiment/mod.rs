@@ -23,6 +23,7 @@ use self::{
     dissemination::Dissemination, orders::Orders, stability::Stability, timeline::Timeline,
     workload::Deployment,
 };
+use crate::rivals::{Starter, System};
 use crate::{
     World,
     plan::{Measure, Plan},
@@ -97,6 +98,30 @@ impl Measured {
 /// # Errors
 /// If the members did not find one another, or if the plan is not valid.
 pub fn run(plan: &Plan, seed: u64) -> Result<RunRecord, String> {
+    run_agents(plan, seed, None)
+}
+
+/// Runs a plan with agents of your own in place of Shoal's.
+///
+/// # Errors
+/// If the plan needs something that only Shoal has, or can't run.
+pub fn run_with(plan: &Plan, seed: u64, start: Starter) -> Result<RunRecord, String> {
+    let mut plan = plan.clone();
+    // Such agents have the same limits as this rival.
+    plan.cluster.system = System::Heartbeats;
+    plan.check_rival()?;
+    run_agents(&plan, seed, Some(start))
+}
+
+/// The cluster of a plan, before its warm-up, services and faults.
+///
+/// # Errors
+/// If its members don't find each other.
+pub fn world(plan: &Plan, seed: u64) -> Result<World, String> {
+    setting::world(plan, seed, None)
+}
+
+fn run_agents(plan: &Plan, seed: u64, own: Option<Starter>) -> Result<RunRecord, String> {
     if let Some(packing) = plan.packing(seed)? {
         return Ok(packing.run());
     }
@@ -104,12 +129,13 @@ pub fn run(plan: &Plan, seed: u64) -> Result<RunRecord, String> {
         return Ok(plan.study()?.run(seed));
     }
     let plan = &*plan.with_outages(seed)?;
-    let mut world = setting::world(plan, seed)?;
+    let mut world = setting::world(plan, seed, own)?;
     setting::warm_up(&mut world, plan, seed);
     let begin = world.now();
     world.traffic = crate::Traffic::default();
     world.links.wire = crate::links::Wire::default();
     world.notices.clear();
+    world.links.sites.bytes = 0;
     world.takes_notes = true;
     let mut timeline = Timeline::new(plan, seed, begin);
     let mut watch = Watch::new(plan, &world);
@@ -144,6 +170,13 @@ pub fn run(plan: &Plan, seed: u64) -> Result<RunRecord, String> {
         measured.measure("wire_packets_per_node_and_s", packets);
         let bytes = wire.bytes as f64 / node_seconds;
         measured.measure("wire_bytes_per_node_and_s", bytes);
+        let boxes = world.links.sites.boxes();
+        if boxes > 0 {
+            measured.measure(
+                "uplink_bytes_per_node_and_s",
+                world.links.sites.bytes as f64 / boxes as f64 / plan.duration.0.as_secs_f64(),
+            );
+        }
     }
     Ok(RunRecord {
         measures: measured.measures,

@@ -1,8 +1,11 @@
 //! Makes the cluster of a plan and lets it warm up.
 
+use std::time::Duration;
+
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::SplitMix64;
 
+use crate::links::Nat;
 use crate::{
     DRIFT_PPM_MAX, World,
     plan::{Plan, Start},
@@ -14,7 +17,11 @@ use crate::{
 ///
 /// # Errors
 /// If the plan is not valid, or if the members did not find one another.
-pub(super) fn world(plan: &Plan, seed: u64) -> Result<World, String> {
+pub(super) fn world(
+    plan: &Plan,
+    seed: u64,
+    own: Option<crate::rivals::Starter>,
+) -> Result<World, String> {
     let cluster = plan.cluster;
     let mut world = World::new(plan.machines(), cluster.profile, seed);
     world.protocol = plan.protocol.build(cluster.profile, cluster.nodes)?;
@@ -31,9 +38,23 @@ pub(super) fn world(plan: &Plan, seed: u64) -> Result<World, String> {
             world.machines[index].planning = planning.0;
         }
         if index > 0 && drawn.nat < cluster.behind_nat.0 {
-            world.put_behind_nat(index);
+            world.add_site(index..index + 1, Nat::Symmetric, None);
         }
         world.drift(index, drawn.drift_ppm);
+    }
+    for site in plan.sites() {
+        world.add_site(
+            site.machines.clone(),
+            site.plan.nat,
+            site.plan
+                .uplink
+                .as_ref()
+                .map(crate::plan::Links::build)
+                .transpose()?,
+        );
+        site.machines
+            .clone()
+            .for_each(|machine| world.machines[machine].labels = site.labels());
     }
     if let Some(workload) = &plan.workload {
         let sizes = workload.sizes(plan.machines());
@@ -42,11 +63,19 @@ pub(super) fn world(plan: &Plan, seed: u64) -> Result<World, String> {
         }
     }
     match cluster.start {
-        _ if cluster.system != System::Shoal => world.prepare_rival(cluster.system, cluster.nodes),
+        _ if cluster.system != System::Shoal => {
+            world.prepare_rival(cluster.system, own, cluster.nodes)
+        }
         Start::Prepared => world.prepare(cluster.nodes),
         Start::Joined => world.found_with(cluster.nodes),
     }
     let members: Vec<usize> = (0..cluster.nodes).collect();
+    for _ in 0..if plan.zones.is_empty() { 0 } else { 60 } {
+        if world.all_see(&members, &members) {
+            break;
+        }
+        world.run_for(Duration::from_secs(1));
+    }
     match world.all_see(&members, &members) {
         true => Ok(world),
         false => {

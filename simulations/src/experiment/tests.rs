@@ -150,7 +150,7 @@ fn the_slots_of_a_wiped_machine_are_missing_until_they_run_elsewhere() {
 /// The machines that run at the end of a plan.
 fn running_after(text: &str) -> Vec<usize> {
     let (_, plan) = PlanText::parse(text).unwrap();
-    let mut world = setting::world(&plan, 1).unwrap();
+    let mut world = setting::world(&plan, 1, None).unwrap();
     setting::warm_up(&mut world, &plan, 1);
     let mut timeline = Timeline::new(&plan, 1, world.now());
     let mut watch = Watch::new(&plan, &world);

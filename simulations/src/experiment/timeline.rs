@@ -30,6 +30,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum Act {
     /// Deploys this service of the plan.
     Deploy(usize),
+    /// Gives this service of the plan this one of its updates.
+    Update(usize, usize),
     /// Makes this fault of the plan happen. The number counts the fault's repetitions. The time is when the fault was
     /// due.
     Strike(usize, u32, Duration),
@@ -83,6 +85,9 @@ impl<'a> Timeline<'a> {
         };
         for (place, service) in plan.services.iter().enumerate() {
             timeline.plan_act(begin + service.at.0, Act::Deploy(place));
+            for (number, update) in service.updates.iter().enumerate() {
+                timeline.plan_act(begin + update.at.0, Act::Update(place, number));
+            }
         }
         for (place, fault) in plan.faults.iter().enumerate() {
             timeline.plan_strike(begin + fault.at.0, place, 0);
@@ -139,6 +144,12 @@ impl<'a> Timeline<'a> {
                     let nodes = self.plan.cluster.nodes;
                     actions::deploy(world, &self.plan.services[place], nodes, watch);
                 }
+                Act::Update(place, number) => actions::update(
+                    world,
+                    &self.plan.services[place],
+                    number,
+                    self.plan.cluster.nodes,
+                ),
                 Act::Strike(place, number, due) => {
                     self.strike(world, watch, (place, number), at);
                     self.repeat(place, number, due);

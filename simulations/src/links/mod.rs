@@ -4,6 +4,7 @@
 //! So the traffic on one link does not affect the others.
 
 mod link;
+mod sites;
 mod wire;
 
 use std::{
@@ -18,6 +19,7 @@ use rustc_hash::FxHashMap;
 use self::wire::Debts;
 pub use self::{
     link::{Bursts, Latency, Link, Loss},
+    sites::Nat,
     wire::Wire,
 };
 use crate::streams;
@@ -34,6 +36,7 @@ pub struct Links {
     pub link: Link,
     /// The traffic on all links so far.
     pub wire: Wire,
+    pub(crate) sites: sites::Sites,
     seed: u64,
     /// Links with a behaviour of their own, by (from, to).
     special: BTreeMap<(usize, usize), Link>,
@@ -67,6 +70,7 @@ impl Links {
         Self {
             link: Link::default(),
             wire: Wire::default(),
+            sites: sites::Sites::default(),
             seed,
             special: BTreeMap::new(),
             cut: BTreeSet::new(),
@@ -84,7 +88,7 @@ impl Links {
     /// Changes the current behaviour of one direction of a link.
     pub fn change(&mut self, from: usize, to: usize, change: impl Fn(&mut Link)) {
         let own = self.special.entry((from, to));
-        change(own.or_insert_with(|| self.link.clone()));
+        change(own.or_insert_with(|| self.sites.uplink(from, to).unwrap_or(&self.link).clone()));
     }
 
     /// Changes the current behaviour of all links.
@@ -144,6 +148,35 @@ impl Links {
 
     /// Sends a datagram of this size. Returns how long its copies take to arrive.
     pub fn datagram(&mut self, from: usize, to: usize, bytes: usize, now: Duration) -> Arrivals {
+        let before = self.wire.bytes;
+        let arrivals = self.carry_datagram(from, to, bytes, now);
+        self.sites.count(
+            from,
+            to,
+            self.wire.bytes.saturating_sub(before),
+            arrivals[0].is_some(),
+        );
+        arrivals
+    }
+
+    /// The bytes that machines have sent and received through uplinks.
+    #[must_use]
+    pub fn uplink_bytes(&self) -> u64 {
+        self.sites.bytes
+    }
+
+    /// Counts packets and bytes of the transport itself.
+    pub(crate) fn overhead(&mut self, from: usize, to: usize, cost: Wire, arrives: bool) {
+        self.wire.packets += cost.packets;
+        self.wire.bytes += cost.bytes;
+        self.sites.count(from, to, cost.bytes, arrives);
+    }
+
+    pub(crate) fn mean_latency(&mut self, from: usize, to: usize) -> Duration {
+        self.way(from, to).0.latency.mean()
+    }
+
+    fn carry_datagram(&mut self, from: usize, to: usize, bytes: usize, now: Duration) -> Arrivals {
         let (link, state) = self.way(from, to);
         let is_lost = link.loss.strikes(&mut state.is_bad, &mut state.rng);
         let latency = link.latency.draw(&mut state.rng);
@@ -195,12 +228,14 @@ impl Links {
             time += RETRANSMISSION;
         }
         let sent = state.occupy(link, bytes, now);
+        let before = self.wire.bytes;
         self.wire.message(bytes, self.owed[from].to(to, now), now);
-        if is_cut {
-            return None;
+        if !is_cut {
+            self.wire.arrived(self.owed[to].to(from, now), now);
         }
-        self.wire.arrived(self.owed[to].to(from, now), now);
-        Some(sent + time + self.stall_time(from, to, now))
+        self.sites
+            .count(from, to, self.wire.bytes.saturating_sub(before), !is_cut);
+        (!is_cut).then(|| sent + time + self.stall_time(from, to, now))
     }
 
     fn way(&mut self, from: usize, to: usize) -> (&Link, &mut State) {
@@ -215,10 +250,11 @@ impl Links {
             .entry(high)
             .or_insert_with(|| [unused(low, high), unused(high, low)]);
         let state = &mut both[usize::from(from > to)];
-        let link = match self.special.is_empty() {
-            true => &self.link,
-            false => self.special.get(&(from, to)).unwrap_or(&self.link),
-        };
+        let link = self
+            .special
+            .get(&(from, to))
+            .or_else(|| self.sites.uplink(from, to))
+            .unwrap_or(&self.link);
         (link, state)
     }
 }

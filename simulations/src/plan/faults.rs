@@ -1,5 +1,7 @@
 //! `[[faults]]` and `[[services]]` of a plan: what happens to the cluster, and when.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::json;
 use shoal_scheduler::spec::ServiceSpec;
@@ -28,6 +30,26 @@ pub struct ServicePlan {
     /// The number of the machine that gets the order, from 1. Default: 1.
     #[serde(default = "one")]
     pub through: usize,
+    /// The labels of the service, such as `"shoal.per" = "zone"`.
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    /// Its placement constraints.
+    #[serde(default)]
+    pub constraints: Vec<String>,
+    /// Its updates.
+    #[serde(default)]
+    pub updates: Vec<UpdatePlan>,
+}
+
+/// An update that replaces all tasks of a service.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdatePlan {
+    /// When it is ordered.
+    pub at: Time,
+    /// Whether the new tasks crash.
+    #[serde(default)]
+    pub fails: bool,
 }
 
 impl ServicePlan {
@@ -37,11 +59,18 @@ impl ServicePlan {
             (None, None) => json!({"Global": {}}),
             _ => json!({"Replicated": {"Replicas": self.tasks(nodes)}}),
         };
-        json!({
+        let mut spec = json!({
             "Name": self.name,
             "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
             "Mode": mode,
-        })
+        });
+        if !self.labels.is_empty() {
+            spec["Labels"] = json!(self.labels);
+        }
+        if !self.constraints.is_empty() {
+            spec["TaskTemplate"]["Placement"]["Constraints"] = json!(self.constraints);
+        }
+        spec
     }
 
     /// Checks that the service is ordered within the run, and that the cluster accepts it.
@@ -53,7 +82,19 @@ impl ServicePlan {
             );
         }
         let spec = ServiceSpec::deserialize(self.spec(nodes)).map_err(|error| error.to_string())?;
-        spec.validate().map_err(|error| error.to_string())
+        if self
+            .updates
+            .iter()
+            .any(|update| update.at.0 <= self.at.0 || update.at.0 >= duration.0)
+        {
+            return Err(
+                "updates: each must come after the deployment, and before the end of the run"
+                    .to_owned(),
+            );
+        }
+        spec.validate()
+            .and_then(|()| spec.check_labels(None))
+            .map_err(|error| error.to_string())
     }
 
     /// The number of the service's tasks in a cluster with this number of nodes.
@@ -156,6 +197,8 @@ pub struct FaultPlan {
     /// The machines that the fault hits. Default: one random machine.
     #[serde(default = "any_one")]
     pub machines: Which,
+    /// Hits all machines of this zone instead.
+    pub zone: Option<String>,
     /// How long the fault lasts. Without this setting, it lasts until the end of the run. `pause`, `stall` and `wipe` need this
     /// setting.
     pub lasts: Option<Time>,

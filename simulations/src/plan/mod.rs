@@ -20,6 +20,7 @@ pub mod theory;
 mod traces;
 pub mod units;
 mod workload;
+mod zones;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -28,7 +29,7 @@ use serde::Deserialize;
 pub use self::{
     churn::{ChurnPlan, PowerChange, Trace},
     failures::FailuresPlan,
-    faults::{Each, FaultKind, FaultPlan, ServicePlan, Which},
+    faults::{Each, FaultKind, FaultPlan, ServicePlan, UpdatePlan, Which},
     figures::FigurePlan,
     placement::PlacementPlan,
     protocol::Protocol,
@@ -36,6 +37,7 @@ pub use self::{
     sweep::{Axis, ComparisonPlan, PointSettings, SweepPlan},
     text::{PLAN_BYTES_MAX, PlanError, PlanText},
     workload::{MachinePlan, WorkloadPlan},
+    zones::ZonePlan,
 };
 use units::Time;
 
@@ -95,6 +97,9 @@ pub struct Plan {
     /// The links between the machines.
     #[serde(default)]
     pub links: Links,
+    /// Groups of machines behind an uplink. They are the last of the nodes.
+    #[serde(default)]
+    pub zones: Vec<ZonePlan>,
     /// The disks of the machines.
     #[serde(default)]
     pub disks: Disks,
@@ -153,6 +158,8 @@ impl Plan {
         }
         self.sweep.check().map_err(PlanError::new)?;
         self.check_traces()?;
+        self.check_zones()
+            .map_err(|error| PlanError::new(format!("zones: {error}")))?;
         if self.measure.contains(&Measure::Placement) || self.placement.is_some() {
             return self.study().map(drop).map_err(PlanError::new);
         }

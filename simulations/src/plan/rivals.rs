@@ -6,7 +6,7 @@ use crate::rivals::System;
 impl Plan {
     /// # Errors
     /// If a rival runs, and the plan has a setting that the rivals' models lack.
-    pub(super) fn check_rival(&self) -> Result<(), String> {
+    pub(crate) fn check_rival(&self) -> Result<(), String> {
         use FaultKind as Kind;
         let is_of_shoal = |kind| {
             matches!(
@@ -23,6 +23,13 @@ impl Plan {
         let runtime = self.runtime.build();
         let lacking = [
             (self.workload.is_some(), "[workload]"),
+            (!self.zones.is_empty(), "[[zones]]"),
+            (
+                self.services.iter().any(|one| {
+                    !(one.labels.is_empty() && one.constraints.is_empty() && one.updates.is_empty())
+                }),
+                "labels, constraints and updates of services",
+            ),
             (
                 self.cluster.start == Start::Joined,
                 "cluster.start = \"joined\"",

@@ -34,3 +34,36 @@ pub(super) fn rest(manifest: &Manifest, point: &Point, shown: &[Option<&str>]) -
         .collect();
     point.without(&without)
 }
+
+/// The name of a setting or a measure as words, with its unit.
+pub(super) fn readable(name: &str) -> String {
+    const ENDINGS: [(&str, &str); 6] = [
+        ("_bit_per_s", " (bit/s)"),
+        ("_and_s", " and second"),
+        ("_per_s", " per second"),
+        ("_s_mean", ", mean (s)"),
+        ("_percent", " (%)"),
+        ("_s", " (s)"),
+    ];
+    let (words, unit) = ENDINGS
+        .iter()
+        .find_map(|(ending, unit)| Some((name.strip_suffix(ending)?, *unit)))
+        .unwrap_or((name, ""));
+    words.rsplit('.').next().unwrap_or(words).replace('_', " ") + unit
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_axis_has_words_and_a_unit() {
+        assert_eq!(
+            [
+                "links.loss_percent",
+                "healed_s_mean",
+                "bytes_per_node_and_s"
+            ]
+            .map(super::readable),
+            ["loss (%)", "healed, mean (s)", "bytes per node and second"]
+        );
+    }
+}

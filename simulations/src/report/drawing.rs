@@ -1,5 +1,6 @@
 //! Converts results to charts: selects the numbers for each curve of a figure.
 
+use super::axes::readable;
 use super::{
     analysis::Results,
     axes::{rest, values},
@@ -60,8 +61,8 @@ pub(super) fn draw(results: &Results, figure: &Figure, panel: &Point) -> Option<
     };
     let chart = Chart {
         title: title.clone(),
-        x_label,
-        y_label,
+        x_label: readable(&x_label),
+        y_label: readable(&y_label),
         x,
         y,
         legend: figure.curves.clone().unwrap_or_default(),

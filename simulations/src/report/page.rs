@@ -14,7 +14,17 @@ const STYLE: &str = include_str!("style.css");
 /// The whole page.
 pub(super) fn html(results: &Results, figures: &[Drawn]) -> String {
     let manifest = &results.manifest;
-    let name = escaped(&manifest.name);
+    let table = manifest
+        .plan
+        .text
+        .parse::<toml::Table>()
+        .unwrap_or_default();
+    let name = escaped(
+        table
+            .get("title")
+            .and_then(toml::Value::as_str)
+            .unwrap_or(&manifest.name),
+    );
     let mut page = format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\

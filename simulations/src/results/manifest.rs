@@ -24,7 +24,7 @@ pub struct Manifest {
     pub format: u32,
     /// The version of `shoal-sim`.
     pub version: String,
-    /// The commit from which `shoal-sim` was built, if `SHOAL_COMMIT` was set during the build.
+    /// The commit from which `shoal-sim` was built: from Git, or from `SHOAL_COMMIT` during the build.
     pub commit: Option<String>,
     /// The name of the experiment.
     pub name: String,
@@ -182,7 +182,7 @@ impl Manifest {
     /// [`ResultsError::Differs`] with the first difference.
     pub fn check_continues(&self, there: &Self, folder: &Path) -> Result<(), ResultsError> {
         let seeds = |one: &Self| format!("seeds {}", SeedRange::text(&one.seeds));
-        let versions = |one: &Self| match &one.commit {
+        let versions = |one: &Self| match one.commit.as_ref().filter(|_| there.commit.is_some()) {
             Some(commit) => format!("{} ({commit})", one.version),
             None => one.version.clone(),
         };

@@ -8,10 +8,10 @@ use shoal_scheduler::peer::Ticket;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A message between two agents of the same rival. Only they know its type.
-pub(crate) type Message = Box<dyn Any + Send>;
+pub type Message = Box<dyn Any + Send>;
 
 /// The agent of a rival on one machine. Machines are numbered from 0.
-pub(crate) trait Agent: Debug + Send {
+pub trait Agent: Debug + Send {
     /// When to call [`Self::wake`] next, on the machine's clock.
     fn deadline(&self) -> Duration;
 
@@ -43,18 +43,18 @@ pub(crate) trait Agent: Debug + Send {
 
 /// The situation in which an agent starts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Start {
+pub struct Start {
     /// The machines below this number were members when the run began.
-    pub(crate) members: usize,
+    pub members: usize,
     /// Whether the agent is one of these members and has been running for a long time. Otherwise it has to join.
-    pub(crate) is_settled: bool,
+    pub is_settled: bool,
     /// A number that grows with each start on this machine.
-    pub(crate) life: u64,
+    pub life: u64,
 }
 
 /// How a message travels.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Way {
+pub enum Way {
     /// As a datagram, which may get lost.
     Datagram,
     /// On a stream, which repeats lost packets.
@@ -63,18 +63,21 @@ pub(crate) enum Way {
 
 /// One call of an agent: what the agent knows of the world, and what it wants done.
 #[derive(Debug)]
-pub(crate) struct Turn<'a> {
-    pub(crate) me: usize,
-    pub(crate) now: Duration,
+pub struct Turn<'a> {
+    /// The number of this machine.
+    pub me: usize,
+    /// The time on the machine's clock.
+    pub now: Duration,
     /// The number of all machines.
-    pub(crate) machines: usize,
+    pub machines: usize,
     /// The number of slots that were deployed so far.
-    pub(crate) slots: usize,
-    pub(crate) rng: &'a mut SplitMix64,
+    pub slots: usize,
+    /// The only source of random numbers that keeps runs repeatable.
+    pub rng: &'a mut SplitMix64,
     /// Each message with its receiver and its size in bytes.
     pub(crate) sent: Vec<(usize, Way, usize, Message)>,
     /// The machines that the agent now considers alive (true) or dead.
-    pub(crate) noticed: Vec<(usize, bool)>,
+    pub noticed: Vec<(usize, bool)>,
     /// The orders that the cluster has accepted.
     pub(crate) accepted: Vec<Ticket>,
     /// Whether [`Agent::owns`] may have changed for another reason than a notice.
@@ -82,19 +85,23 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    pub(super) fn send(&mut self, to: usize, way: Way, bytes: usize, message: impl Any + Send) {
+    /// Sends a message that counts as this many bytes.
+    pub fn send(&mut self, to: usize, way: Way, bytes: usize, message: impl Any + Send) {
         self.sent.push((to, way, bytes, Box::new(message)));
     }
 
     /// A random time between now and the end of this period.
-    pub(super) fn within(&mut self, period: Duration) -> Duration {
+    pub fn within(&mut self, period: Duration) -> Duration {
         self.now + period.mul_f64(self.rng.random())
     }
 
     /// A random initial member, other than this machine. `None` if there is no other.
-    pub(super) fn first_member(&mut self, members: usize) -> Option<usize> {
+    pub fn first_member(&mut self, members: usize) -> Option<usize> {
         let others = members - usize::from(self.me < members);
         let drawn = (others > 0).then(|| self.rng.random_range(0..others))?;
         Some(drawn + usize::from(drawn >= self.me))
     }
 }
+
+/// Starts the agent of one machine.
+pub type Starter = fn(&mut Turn<'_>, Start) -> Box<dyn Agent>;

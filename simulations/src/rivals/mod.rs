@@ -14,7 +14,7 @@ mod raft;
 
 use serde::Deserialize;
 
-pub(crate) use self::agent::{Agent, Message, Start, Turn, Way};
+pub use self::agent::{Agent, Message, Start, Starter, Turn, Way};
 use self::{
     foca_swim::FocaSwim, heartbeats::Heartbeats, managers::Managers, memberlist::Memberlist,
     membership_alone::MembershipAlone,

@@ -10,6 +10,7 @@ use shoal_scheduler::{
     task::FileId,
 };
 
+use super::transport::Wish;
 use super::{Notice, Outcome, World};
 use crate::dials::HANDSHAKE_WAYS;
 use crate::event::EventKind;
@@ -96,6 +97,11 @@ impl World {
             Effect::Stopped => self.agent_stopped(index),
             Effect::Presence { node, is_alive } => self.notice(index, node, is_alive),
             Effect::Seal { secret, to, .. } => self.seal(index, secret, to),
+            Effect::Redial(to) if self.transport.is_modelled => {
+                if let Some(to) = self.way_to(index, to) {
+                    self.connection(index, to, Wish::Anew);
+                }
+            }
             // The simulated links need none of these. `connect` asks the peers themselves whom they trust.
             Effect::Trust { .. } | Effect::Redial(_) | Effect::Suspected(_) => {}
         }
@@ -107,7 +113,7 @@ impl World {
         let Some(to) = self.way_to(index, to) else {
             return;
         };
-        if !self.dial(index, to).is_zero() {
+        if self.dial(index, to, Wish::Background) != Some(Duration::ZERO) {
             return;
         }
         let [first, again] = self.links.datagram(index, to, bytes.len(), self.now);
@@ -134,7 +140,9 @@ impl World {
         let Some(to) = self.way_to(index, to) else {
             return;
         };
-        let dial = self.dial(index, to);
+        let Some(dial) = self.dial(index, to, Wish::Background) else {
+            return;
+        };
         if let Some(delay) = self.links.stream(index, to, bytes.len(), self.now) {
             self.schedule(
                 dial + delay,
@@ -197,15 +205,18 @@ impl World {
 
     /// Opens a connection if the agents have none. Returns how long it takes until the connection is open. This is zero
     /// in a world without [`Self::dials`], or if the receiver's agent does not run.
-    fn dial(&mut self, from: usize, to: usize) -> Duration {
+    fn dial(&mut self, from: usize, to: usize, wish: Wish) -> Option<Duration> {
+        if self.transport.is_modelled {
+            return self.connection(from, to, wish);
+        }
         if !self.dials || self.machines[to].peer.is_none() {
-            return Duration::ZERO;
+            return Some(Duration::ZERO);
         }
         let living = |index: usize| (index, self.machines[index].life);
         let handshake = self.links.link.latency.mean() * HANDSHAKE_WAYS;
         let (one, other) = (living(from), living(to));
         let open_at = self.connections.connect(one, other, handshake, self.now);
-        open_at.saturating_sub(self.now)
+        Some(open_at.saturating_sub(self.now))
     }
 
     fn question(&mut self, index: usize, to: NodeId, call: Ticket, bytes: Vec<u8>) {
@@ -215,7 +226,9 @@ impl World {
         let Some(to) = self.way_to(index, to) else {
             return;
         };
-        let dial = self.dial(index, to);
+        let Some(dial) = self.dial(index, to, Wish::Urgent) else {
+            return;
+        };
         let delay = self.links.stream(index, to, bytes.len(), self.now);
         let runs = self.machines[to].peer.is_some() || self.is_hacked(to);
         let Some(delay) = delay.filter(|_| runs) else {

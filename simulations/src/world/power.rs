@@ -179,7 +179,7 @@ impl World {
             }
             return false;
         }
-        if !self.reach.matters {
+        if !self.reach.matters || self.transport.is_modelled {
             return true;
         }
         let address = receiver.address(to);

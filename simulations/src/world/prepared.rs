@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use shoal_membership::{Addresses, Member, MemberRecord, Profile, PublicKey, codec};
+use shoal_scheduler::spec::NodeSpec;
 use shoal_scheduler::{
     gossip::{Question, Rumour, seal_message},
     observed::{Phase, Record, Refusal, Status, Topic},
@@ -103,6 +104,17 @@ impl World {
             }
             let facts = serde_json::to_vec(&machine.facts(index)).unwrap_or_default();
             write(Key::system(kind::FACTS, machine.id().to_string()), facts);
+            if !machine.labels.is_empty() {
+                let spec = NodeSpec {
+                    role: NodeSpec::MANAGER.into(),
+                    labels: machine.labels.clone(),
+                    ..NodeSpec::default()
+                };
+                write(
+                    Key::of(kind::NODE, machine.id().to_string()),
+                    serde_json::to_vec(&spec).unwrap_or_default(),
+                );
+            }
             counters.push(author.counter());
         }
         (writes, counters)
@@ -136,6 +148,12 @@ impl World {
             author: (GENERATION, u64::MAX >> 1),
             incarnation: INCARNATION - 1,
             writes: writes.to_vec(),
+            // SWIM tells only the addresses of one zone.
+            members: self
+                .members(count)
+                .filter(|_| self.transport.is_modelled)
+                .map(|(index, machine)| (machine.id(), machine.address(index).into()))
+                .collect(),
             ..Memory::default()
         };
         let now = self.machines[0].now(self.now);

@@ -9,6 +9,7 @@ use shoal_scheduler::{
 };
 
 use super::{Notice, Outcome, World};
+use crate::rivals::Starter;
 use crate::{
     SimTask,
     event::EventKind,
@@ -20,6 +21,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct Rivalry {
     pub(super) system: System,
+    /// A researcher's own agent, in place of the system's.
+    own: Option<Starter>,
     members: usize,
     /// Each slot with its service.
     slots: Vec<(Arc<ServiceSpec>, Slot)>,
@@ -28,7 +31,8 @@ pub(super) struct Rivalry {
 
 impl World {
     /// Starts this rival on the first `members` machines, as if it had been running for a long time.
-    pub(crate) fn prepare_rival(&mut self, system: System, members: usize) {
+    pub(crate) fn prepare_rival(&mut self, system: System, own: Option<Starter>, members: usize) {
+        self.rivalry.own = own;
         (self.rivalry.system, self.rivalry.members) = (system, members);
         (0..members).for_each(|index| self.start_rival(index, true));
     }
@@ -42,15 +46,16 @@ impl World {
         let machine = &mut self.machines[index];
         (machine.life, machine.is_member) = (machine.life + 1, true);
         let (system, members, life) = (self.rivalry.system, self.rivalry.members, machine.life);
+        let own = self.rivalry.own;
         self.take_rival_turn(index, |rival, turn| {
-            *rival = system.start(
-                turn,
-                Start {
-                    members,
-                    is_settled,
-                    life,
-                },
-            );
+            let start = Start {
+                members,
+                is_settled,
+                life,
+            };
+            *rival = own
+                .map(|own| own(turn, start))
+                .or_else(|| system.start(turn, start));
             // The members that an agent knows at its start are no news.
             turn.noticed.clear();
         });

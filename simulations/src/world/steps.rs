@@ -70,6 +70,7 @@ impl World {
         self.note_progress(at);
         match event.kind {
             EventKind::Turn => return self.take_turn(event.machine),
+            EventKind::Transport => return self.sweep_transport(),
             EventKind::Fence(task) if !self.is_void(&event) => {
                 return self.check_fence(event.machine, task);
             }
@@ -113,7 +114,7 @@ impl World {
                 let by = self.machines[by].id();
                 self.input(event.machine, Input::TurnedAway { by });
             }
-            EventKind::Turn | EventKind::Fence(_) => {}
+            EventKind::Turn | EventKind::Transport | EventKind::Fence(_) => {}
         }
     }
 

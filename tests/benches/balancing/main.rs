@@ -20,6 +20,7 @@
 mod clients;
 mod containers;
 mod idle;
+mod line;
 mod program;
 mod slow_link;
 

@@ -1,10 +1,6 @@
 //! Delays and drops the packets between two machines. Not every kernel has netem.
 
-use std::{
-    sync::{Arc, mpsc},
-    thread,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use shoal_tests::{Lab, in_network_of};
 
@@ -12,7 +8,6 @@ use crate::containers::sh;
 
 /// Each way.
 const DELAY: Duration = Duration::from_millis(50);
-const ONE_LOST_IN: u16 = 50;
 
 /// The link stays until the lab ends.
 pub(crate) fn insert(lab: &Lab) {
@@ -31,32 +26,7 @@ pub(crate) fn insert(lab: &Lab) {
         )
     });
     for (from, to) in [(1, 2), (2, 1)] {
-        let (input, output, (sender, queue)) = (
-            ends[from - 1].clone(),
-            ends[to - 1].clone(),
-            mpsc::channel(),
-        );
-        thread::spawn(move || {
-            let (mut dice, mut roll, mut packet) = (
-                blake3::Hasher::new().update(&[from as u8]).finalize_xof(),
-                [0; 2],
-                [0; 1_500],
-            );
-            while let Ok(size) = input.recv(&mut packet) {
-                dice.fill(&mut roll);
-                if u16::from_le_bytes(roll) % ONE_LOST_IN != 0 {
-                    sender
-                        .send((Instant::now() + DELAY, packet[..size].to_vec()))
-                        .expect("the other thread runs");
-                }
-            }
-        });
-        thread::spawn(move || {
-            for (due, packet) in queue {
-                thread::sleep(due.saturating_duration_since(Instant::now()));
-                let _ = output.send(&packet);
-            }
-        });
+        crate::line::carry(ends[from - 1].clone(), ends[to - 1].clone(), DELAY, from);
         sh(
             lab,
             from,

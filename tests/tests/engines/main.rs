@@ -50,6 +50,7 @@ mod updating;
 mod volume_copies;
 mod volume_moves;
 mod volumes;
+mod zones;
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 

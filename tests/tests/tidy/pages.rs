@@ -81,7 +81,8 @@ fn a_test_runs_every_page_with_commands_for_a_machine() {
         let name = name.strip_suffix(".md").unwrap_or(name);
         let is_followed = [path, name]
             .iter()
-            .any(|name| test.contains(&format!("\"{name}\"")));
+            .any(|name| test.contains(&format!("\"{name}\"")))
+            || tree::read("tests/tests/engines/zones.rs").contains(&format!("/{path}\""));
         let block = lines(&page.text).find(
             |(_, line)| matches!(line, Line::Begin("sh", first) if first.starts_with(PLACES[0])),
         );

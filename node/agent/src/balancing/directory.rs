@@ -235,6 +235,13 @@ fn backends(view: &ClusterView) -> BTreeMap<ServiceId, Vec<Backend>> {
                 .push(backend(task));
         }
     }
+    // Clients stay in their zone if it has a task.
+    for tasks in all
+        .values_mut()
+        .filter(|tasks| tasks.iter().any(|task| !view.is_distant(task.node)))
+    {
+        tasks.retain(|task| !view.is_distant(task.node));
+    }
     all
 }
 

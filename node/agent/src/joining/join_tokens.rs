@@ -43,13 +43,13 @@ impl JoinHello {
     pub(crate) fn check_version<'a>(
         &self,
         mut specs: impl Iterator<Item = &'a ServiceSpec>,
-        has_lan_network: bool,
+        has_lans_or_zones: bool,
     ) -> Result<(), JoinRefusal> {
         match self.feature_level < ServiceSpec::EXTRAS_LEVEL
-            && (has_lan_network || specs.any(ServiceSpec::has_extras))
+            && (has_lans_or_zones || specs.any(ServiceSpec::has_extras))
         {
             true => Err(JoinRefusal::Other(
-                "this machine's version of Shoal is too old for the cluster's services: upgrade it"
+                "this machine's version of Shoal is too old for the cluster's services or zones: upgrade it"
                     .to_owned(),
             )),
             false => Ok(()),

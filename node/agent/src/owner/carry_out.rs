@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use shoal_membership::{ClusterId, NodeId, PublicKey};
 use shoal_net::TrustSet;
+use shoal_runtime::Launch;
+use shoal_scheduler::peer::TaskStart;
 use shoal_scheduler::{
     file::SealedKeys,
     peer::{Effect, Input, Ticket},
@@ -46,7 +48,7 @@ impl Owner {
             Effect::Prepare(start) => {
                 let report = &start.report;
                 tracing::info!(task = %report.id, service = %report.service_name, slot = %report.slot, "preparing a task");
-                let launch = tasks::launch(*start, self.peer.me(), &self.hostname, Vec::new());
+                let launch = self.launch(*start, Vec::new());
                 self.tasks.prepare(launch);
             }
             Effect::Start(start) => {
@@ -61,7 +63,7 @@ impl Owner {
                 };
                 let mut start = *start;
                 let files = std::mem::take(&mut start.files);
-                let launch = tasks::launch(start, self.peer.me(), &self.hostname, neighbours);
+                let launch = self.launch(start, neighbours);
                 self.tasks.launch(launch, files);
             }
             Effect::Extend { task, until } => self.tasks.extend(task, until),
@@ -130,6 +132,21 @@ impl Owner {
         match published.services.contains_key(&service) {
             true => published,
             false => self.peer.view(),
+        }
+    }
+
+    fn launch(&self, start: TaskStart, neighbours: Vec<(String, String)>) -> Launch {
+        let me = self.peer.me();
+        Launch {
+            node_labels: self
+                .peer
+                .placement()
+                .0
+                .nodes
+                .get(&me)
+                .map(|own| own.labels.clone())
+                .unwrap_or_default(),
+            ..tasks::launch(start, me, &self.hostname, neighbours)
         }
     }
 

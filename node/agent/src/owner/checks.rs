@@ -16,6 +16,9 @@ impl Owner {
     /// Tells the peer which members are out of reach, and whether the clock was set. Also checks whether this node now
     /// knows its cluster, so that the API can answer, and updates the status that systemd shows.
     pub(super) fn check_surroundings(&mut self) {
+        let view = self.view.borrow().clone();
+        self.endpoint.set_distant(|node| view.is_distant(node));
+        self.peer.count_uplink_bytes(self.endpoint.uplink_bytes());
         let now = Reach {
             is_removed: matches!(self.ending, Some(Ended::Removed { .. })),
             addresses: self.endpoint.addresses_in_use(),

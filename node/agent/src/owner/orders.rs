@@ -25,6 +25,10 @@ impl Owner {
             Order::By(grant, order) => (Some(*grant), &**order),
             order => (None, order),
         };
+        let (zone, plain) = match plain {
+            Order::InZone(zone, order) => (Some(zone.clone()), &**order),
+            order => (None, order),
+        };
         let &Order::CreateToken {
             ttl,
             uses,
@@ -43,7 +47,10 @@ impl Owner {
         // This node is missing in its own view until its first write is on the disk.
         let this_node = (view.this_node, self.peer.addresses());
         let others = view.nodes.values().filter(|node| {
-            node.id != view.this_node && !node.is_demoted && node.status == NodeStatus::Ready
+            node.id != view.this_node
+                && !node.is_demoted
+                && !view.is_distant(node.id)
+                && node.status == NodeStatus::Ready
         });
         let others =
             others.map(|node| (node.id, Addresses::new(&node.addresses).unwrap_or_default()));
@@ -64,6 +71,10 @@ impl Owner {
                     is_expired: false,
                 };
                 let order = Order::AddToken(id, record);
+                let order = match zone {
+                    Some(zone) => Order::InZone(zone, Box::new(order)),
+                    None => order,
+                };
                 let order = match by {
                     Some(grant) => Order::By(grant, Box::new(order)),
                     None => order,

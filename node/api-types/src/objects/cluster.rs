@@ -72,6 +72,25 @@ objects! {
         warnings: Vec<String>,
     }
 
+    pub struct Zone {
+        name: String,
+        /// `online`, `degraded`, `split` or `offline`.
+        state: String,
+        nodes: usize,
+        nodes_up: usize,
+        offline_seconds: Option<u64>,
+        uplink_bytes: u64,
+        services: Vec<ZoneService>,
+    }
+
+    pub struct ZoneService {
+        name: String,
+        running: u64,
+        wanted: u64,
+        behind: bool,
+        pending: String,
+    }
+
     pub struct Voters {
         voters: Vec<Voter>,
         lease_milliseconds: u64,

@@ -133,7 +133,7 @@ fn token_object(token: &TokenView) -> Token {
 }
 
 /// `POST /shoal/v1/tokens?ttl=SECONDS&uses=N`. Without `ttl`, the token is valid for an hour; with 0, forever. Without
-/// `uses`, one machine may use it.
+/// `uses`, one machine may use it. With `zone=NAME`, its machines are in that zone.
 pub(crate) async fn create_token(
     State(handle): State<Handle>,
     parameters: Parameters,
@@ -147,16 +147,15 @@ pub(crate) async fn create_token(
         None => TOKEN_USES_DEFAULT,
     };
     let ttl = Some(Duration::from_secs(seconds)).filter(|ttl| !ttl.is_zero());
-    let receipt = carry_out(
-        &handle,
-        Order::CreateToken {
-            ttl,
-            uses: Some(uses),
-            is_standing: false,
-        },
-        concern,
-    )
-    .await?;
+    let mut order = Order::CreateToken {
+        ttl,
+        uses: Some(uses),
+        is_standing: false,
+    };
+    if let Some(zone) = parameters.non_empty("zone") {
+        order = Order::InZone(zone.to_owned(), Box::new(order));
+    }
+    let receipt = carry_out(&handle, order, concern).await?;
     let mut id = None;
     until_seen(&handle, |view| {
         let mut tokens = view.tokens.iter();
@@ -236,4 +235,19 @@ pub(crate) fn read_slot(
             "slot must be a number of 1 or more, not {text:?}"
         ))),
     }
+}
+
+/// `GET /shoal/v1/zones`
+pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiError> {
+    let mut zones: Vec<shoal_api_types::objects::Zone> =
+        serde_json::from_value(ask(&handle, |reply| Question::Zones { reply }).await?)
+            .unwrap_or_default();
+    // A tenant's view has only the services of its namespace.
+    let view = handle.view.borrow().clone();
+    let visible =
+        std::collections::BTreeSet::from_iter(view.services.values().map(|one| &one.spec.name));
+    zones
+        .iter_mut()
+        .for_each(|zone| zone.services.retain(|one| visible.contains(&one.name)));
+    body::json(&zones)
 }

@@ -50,6 +50,7 @@ pub(crate) async fn all(handle: &Handle, uri: &Uri) -> (Vec<Value>, Vec<String>)
         let asking = async {
             match status {
                 _ if node == me => of_this_node(handle, path).await,
+                _ if handle.view.borrow().is_offline(node) => Err("its zone is offline".to_owned()),
                 NodeStatus::Down => Err("it is down".to_owned()),
                 _ => get_from(handle, node, path).await,
             }

@@ -43,8 +43,8 @@ impl Gaps {
     }
 }
 
-/// Whether a node is down. If so, its logs are not requested, because waiting for them would delay all others.
+/// Whether a node is down or offline. If so, its logs are not requested, because waiting for them would delay all others.
 pub(crate) fn is_down(view: &ClusterView, node: &NodeId) -> bool {
     let node = view.nodes.get(node);
-    node.is_some_and(|node| node.status == NodeStatus::Down)
+    node.is_some_and(|node| node.status == NodeStatus::Down || view.is_offline(node.id))
 }

@@ -30,14 +30,19 @@ pub struct Failure<'a> {
 
 /// The last failure of each slot that has had one. `now` is wall time since 1970.
 pub fn all(view: &ClusterView, now: Duration) -> BTreeMap<(ServiceId, Slot), Failure<'_>> {
-    let mut slots: BTreeMap<(ServiceId, Slot), Vec<&TaskView>> = BTreeMap::new();
+    let mut slots: BTreeMap<_, Vec<&TaskView>> = BTreeMap::new();
     for task in view.tasks.values().filter(|task| may_run(view, task)) {
+        let zone = view
+            .services
+            .get(&task.report.service)
+            .filter(|one| one.spec.is_per_zone())
+            .map(|_| view.zone_of(task.node));
         slots
-            .entry((task.report.service, task.report.slot))
+            .entry((task.report.service, task.report.slot, zone))
             .or_default()
             .push(task);
     }
-    let failures = slots.into_iter().filter_map(|((service, slot), tasks)| {
+    let failures = slots.into_iter().filter_map(|((service, slot, _), tasks)| {
         let known = view.services.get(&service)?;
         let exists = !matches!(slot, Slot::Number(number) if number > known.spec.mode.slots());
         Some((
@@ -45,7 +50,10 @@ pub fn all(view: &ClusterView, now: Duration) -> BTreeMap<(ServiceId, Slot), Fai
             of_slot(known, &tasks, now).filter(|_| exists)?,
         ))
     });
-    failures.collect()
+    // Of the zones that have a slot, one in which it still fails counts.
+    let mut failures = Vec::from_iter(failures);
+    failures.sort_by_key(|(_, failure)| failure.is_failing);
+    failures.into_iter().collect()
 }
 
 /// Whether the task's node is alive, and may run its service.

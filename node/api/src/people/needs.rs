@@ -106,9 +106,13 @@ fn need(method: &Method, path: &str) -> Need {
 
 fn need_of_shoal(method: &str, parts: &[&str]) -> Need {
     match (method, parts) {
-        ("GET", ["cluster" | "me" | "people" | "quotas" | "orders" | "partitions" | "voters"]) => {
-            Need::Nothing
-        }
+        (
+            "GET",
+            [
+                "cluster" | "me" | "people" | "quotas" | "orders" | "partitions" | "voters"
+                | "zones",
+            ],
+        ) => Need::Nothing,
         ("GET", ["containers"]) => Need::ContainerList(ListForm::Shoal),
         ("GET", ["why" | "sites" | "traffic" | "failures", ..]) => {
             Need::Rule(Verb::Read, Kind::Services)

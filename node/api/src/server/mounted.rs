@@ -106,6 +106,7 @@ fn may_read(method: &Method, path: &str) -> bool {
                     | "traffic"
                     | "volumes"
                     | "voters"
+                    | "zones"
                     | "why",
                 ..
             ]

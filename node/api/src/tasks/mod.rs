@@ -17,7 +17,7 @@ use shoal_scheduler::{
 
 use self::{
     creation_order::later_creations,
-    task_object::{TaskObject, desired, is_up_to_date, last_changes, pending_id},
+    task_object::{TaskObject, is_up_to_date, last_changes, pending_id},
     task_template::Templates,
 };
 use crate::http::date::rfc3339;
@@ -76,7 +76,7 @@ pub(super) async fn list(
             service_name: &report.service_name,
             slot: report.slot,
             node: Some(task.node),
-            desired: desired(task),
+            desired: task_object::desired_in(&view, task),
         };
         let service = view.services.get(&report.service);
         !is_of_former_slot(service, report)

@@ -33,6 +33,19 @@ pub(crate) fn desired(task: &TaskView) -> TaskState {
     }
 }
 
+/// Like [`desired`], but an offline zone goes on running its own tasks.
+pub(crate) fn desired_in(view: &ClusterView, task: &TaskView) -> TaskState {
+    let service = view.services.get(&task.report.service);
+    if !task.node_is_alive
+        && service.is_some_and(|one| one.spec.is_per_zone())
+        && view.is_offline(task.node)
+    {
+        task.report.desired
+    } else {
+        desired(task)
+    }
+}
+
 /// Whether a task is up to date with its service's spec. False if the service was removed.
 pub(crate) fn is_up_to_date(task: &TaskView, service: Option<&ServiceView>) -> bool {
     service.is_some_and(|service| service.is_current(&task.report))
@@ -167,7 +180,7 @@ pub(crate) fn reported(
                 ports: host_ports(report, service),
             },
         },
-        desired_state: match desired(task) {
+        desired_state: match desired_in(view, task) {
             // The task of a job is expected to complete.
             TaskState::Running if is_of_job => TaskState::Complete,
             _ if is_of_job && report.state == TaskState::Complete => TaskState::Complete,

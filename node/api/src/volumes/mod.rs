@@ -71,6 +71,11 @@ fn needed_by_slot(view: &ClusterView, volume: &str, known: &Value) -> OrderError
     let mut specs = view.services.values().map(|one| &one.spec);
     let spec = specs.find(|spec| spec.name == service);
     // Don't advise to release the slot: this would also give up the data that it uses now.
+    if slot.is_empty() && spec.is_some_and(|spec| spec.is_per_zone()) {
+        return OrderError::Volume(format!(
+            "volume {volume} may hold the data of {service} in another zone. Remove the service first, or run this in that zone"
+        ));
+    }
     if spec.is_some_and(|spec| !volume::is_mounted(spec, source)) {
         return OrderError::Volume(format!(
             "volume {volume} is kept for a rollback of service {service}. To remove it, first give up the rollback: \

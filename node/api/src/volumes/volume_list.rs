@@ -114,7 +114,9 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
     let is_used = view.services.values().any(|one| {
         let mut mounts = one.spec.container().mounts.iter();
         let is_read = mounts.any(|mount| mount.read_only && mount.source == found.name);
-        one.spec.name == service && (one.spec.mode.is_global() || is_read)
+        // Only that zone knows whether a slot still needs it.
+        let is_of_other_zone = one.spec.is_per_zone() && view.is_distant(node);
+        one.spec.name == service && (one.spec.mode.is_global() || is_read || is_of_other_zone)
     });
     let name = view
         .nodes

@@ -161,6 +161,7 @@ fn service(
         "Mode": if mode.is_job() { "job" } else if mode.is_global() { "global" } else { "replicated" },
         "Running": running,
         "Desired": service.desired_tasks,
+        "Replicas": service.spec.mode.slots(),
         "IsFailing": own.into_iter().any(|(_, failure)| failure.is_failing),
         "Ports": Vec::from_iter(ports),
         "Update": service.update.as_ref().map(|update| json!({"IsOver": update.stage.is_over(), "Message": update.message})),

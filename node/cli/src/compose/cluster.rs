@@ -89,14 +89,21 @@ impl Deployed {
             .collect()
     }
 
-    /// The newest task of each slot.
+    /// The newest task of each slot. Those of the agent's own zone come first.
     pub(super) async fn tasks(&self, client: &AgentClient) -> Result<Vec<Task>, CliError> {
         let mut all: Vec<Task> = client
             .get(Target::new("/tasks").filtered(&Filters::default().and("service", self.id())))
             .await?;
         all.sort_by_key(recency);
+        let cluster = match self.spec.is_per_zone() {
+            true => Some(Cluster::fetch(client).await?),
+            false => None,
+        };
         let slot = |task: &Task| {
             (
+                cluster
+                    .as_ref()
+                    .and_then(|cluster| cluster.other_zone_of(&task.node_id)),
                 task.slot.unwrap_or(0),
                 self.spec.mode.is_global().then(|| task.node_id.clone()),
             )
@@ -208,5 +215,14 @@ impl Cluster {
         };
         id.parse()
             .is_ok_and(|id| placement::may_run(spec, id, &node))
+    }
+
+    pub(super) fn zone_of(&self, id: &str) -> &str {
+        self.node(id).map_or("", crate::zone::of)
+    }
+
+    /// `None` for a node of the agent's own zone.
+    pub(super) fn other_zone_of(&self, id: &str) -> Option<&str> {
+        Some(self.zone_of(id)).filter(|zone| *zone != self.zone_of(&self.me))
     }
 }

@@ -67,11 +67,19 @@ pub(super) async fn run(
             .map(|(place, port)| format!("{place}->{}/{}", port.target_port, port.protocol));
         let ports = Vec::from_iter(ports).join(", ");
         for task in tasks.iter().filter(|task| args.all || !has_ended(task)) {
+            let zone = match cluster.zone_of(&task.node_id) {
+                zone if service.spec.is_per_zone() && !zone.is_empty() => format!("@{zone}"),
+                _ => String::new(),
+            };
             rows.push(row([
                 ("ID", task.container_id().to_owned()),
                 (
                     "Name",
-                    format!("{}.{}", service.spec.name, task.slot.unwrap_or(0).max(1)),
+                    format!(
+                        "{}.{}{zone}",
+                        service.spec.name,
+                        task.slot.unwrap_or(0).max(1)
+                    ),
                 ),
                 ("Image", image(&service.spec.container().image)),
                 ("Service", service.name.clone()),

@@ -82,7 +82,7 @@ pub(super) fn data<'a>(services: &'a [Deployed], cluster: &Cluster) -> Vec<Data<
                 service
                     .spec
                     .first_home()
-                    .filter(|_| homes.is_empty())
+                    .filter(|_| homes.is_empty() && !service.spec.is_per_zone())
                     .map(|node| node.to_string()),
             );
             for home in homes {
@@ -188,6 +188,9 @@ async fn entrances(
                     .iter()
                     .map(|node| line(node, &format!("on {}", cluster.name_of(node)))),
             ),
+            PublishMode::Ingress if service.spec.is_per_zone() => lines.push(format!(
+                "  {name}\t{place}{protocol}\ton the machines of each zone that runs it"
+            )),
             PublishMode::Ingress if place.starts_with(':') => {
                 lines.push(line(&cluster.me, "and on this port of every machine"))
             }
@@ -268,9 +271,17 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             .iter()
             .filter(|one| one.service.name == service.name)
             .map(|one| one.home.clone());
-        for home in homes.chain(service.spec.first_home().map(|node| node.to_string())) {
+        let mut places = Vec::from_iter(
+            homes
+                .chain(service.spec.first_home().map(|node| node.to_string()))
+                .map(|home| cluster.name_of(&home)),
+        );
+        if service.spec.is_per_zone() && !places.is_empty() {
+            places = vec!["the machine with a zone's data".to_owned()];
+        }
+        for place in places {
             waiting
-                .entry((cluster.name_of(&home), outlook(service, &services)))
+                .entry((place, outlook(service, &services)))
                 .or_default()
                 .insert(&service.name);
         }

@@ -8,6 +8,7 @@ use shoal_client::{
     query::Target,
 };
 use shoal_options::values::{WriteArgs, key_value};
+use shoal_scheduler::spec::zone;
 
 use super::node_target;
 use crate::{plan, session::Session};
@@ -30,8 +31,11 @@ pub(crate) struct UpdateArgs {
     /// Remove a label; may be repeated
     #[arg(long, value_name = "KEY")]
     label_rm: Vec<String>,
+    /// Move the node to this zone
+    #[arg(long, value_parser = zone::parse)]
+    zone: Option<String>,
     /// Only show which tasks would start, stop and move because of the new availability
-    #[arg(long, requires = "availability", conflicts_with_all = ["role", "label_add", "label_rm"])]
+    #[arg(long, requires = "availability", conflicts_with_all = ["role", "label_add", "label_rm", "zone"])]
     plan: bool,
     #[command(flatten)]
     write: WriteArgs,
@@ -68,7 +72,9 @@ pub(crate) struct RoleArgs {
 }
 
 /// Runs `node update`.
-pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), CliError> {
+pub(super) async fn run(session: &mut Session, mut args: UpdateArgs) -> Result<(), CliError> {
+    args.label_add
+        .extend(args.zone.take().map(|name| (zone::LABEL.to_owned(), name)));
     let target = node_target(session, &args.node).await?;
     let node: Node = session.client.get(&target).await?;
     let spec = changed(node.spec.json().clone(), &args)?;

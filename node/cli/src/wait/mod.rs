@@ -84,6 +84,10 @@ async fn watch(session: &mut Session, wait: &Wait, goal: Goal) -> Result<(), Cli
             let since = *running_since.get_or_insert(now);
             if snapshot.is_final() || now - since >= crashes.settle(wait.settle) {
                 screen.finish(&mut session.out, &snapshot)?;
+                snapshot
+                    .offline
+                    .iter()
+                    .try_for_each(|line| session.out.note(line))?;
                 let services = snapshot::services(&session.client, &wait.services).await?;
                 closed_ports::print(session, &services).await?;
                 return unanswered_sites::print(session, &services).await;

@@ -1,11 +1,13 @@
 //! A snapshot of services and their tasks.
 
+use shoal_api_types::objects::Zone;
 use shoal_api_types::objects::{Service, Task};
 use shoal_client::{
     client::AgentClient,
     error::CliError,
     query::{Filters, Target},
 };
+use shoal_scheduler::spec::ServiceSpec;
 
 use super::newest::{Crashed, newest_tasks};
 use crate::{format::words::harmless, wait::EarlierUpdates};
@@ -16,6 +18,8 @@ pub(super) struct Snapshot {
     pub(super) services: Vec<ServiceSnapshot>,
     /// Ids of services that don't exist any more.
     gone: Vec<String>,
+    /// What there is to say about offline zones. Nobody waits for them.
+    pub(super) offline: Vec<String>,
 }
 
 /// A snapshot of one service.
@@ -77,7 +81,28 @@ pub(super) async fn take(
     }
     let target = Target::new("/tasks").filtered(&by_service);
     let tasks: Vec<Task> = client.get(&target).await?;
-    Ok(Snapshot::of(ids, &services, &tasks, earlier))
+    let mut snapshot = Snapshot::of(ids, &services, &tasks, earlier);
+    let with_zones = Vec::from_iter(services.iter().filter(|one| {
+        one.spec.is_per_zone() || one.update_status.message.contains("; zones offline")
+    }));
+    if !with_zones.is_empty() {
+        let (online, offline): (Vec<_>, Vec<_>) = client
+            .get::<Vec<Zone>>(crate::zone::PATH)
+            .await?
+            .into_iter()
+            .partition(|zone| zone.nodes_up > 0);
+        for service in with_zones {
+            snapshot
+                .offline
+                .extend(crate::zone::notes(&offline, &service.spec.name));
+            snapshot
+                .services
+                .iter_mut()
+                .filter(|one| one.name == service.spec.name)
+                .for_each(|one| one.count_by_zone(service, &online, &offline));
+        }
+    }
+    Ok(snapshot)
 }
 
 impl Snapshot {
@@ -97,6 +122,7 @@ impl Snapshot {
         let is_there = |id: &&String| services.iter().any(|s| s.id == id.as_str());
         Self {
             services: snapshots,
+            offline: Vec::new(),
             gone: ids.iter().filter(|id| !is_there(id)).cloned().collect(),
         }
     }
@@ -161,6 +187,7 @@ impl Snapshot {
             }
             lines.extend(service.waiting.iter().map(Slot::line));
         }
+        lines.extend(self.offline.iter().cloned());
         lines
     }
 }
@@ -242,6 +269,71 @@ impl ServiceSnapshot {
             is_scheduled,
             name,
         }
+    }
+
+    /// Counts the tasks of the zones that are online. The wait is over when only offline zones are behind.
+    fn count_by_zone(&mut self, service: &Service, online: &[Zone], offline: &[Zone]) {
+        let name = &service.spec.name;
+        let [online, offline] = [online, offline].map(|zones| {
+            Vec::from_iter(zones.iter().filter_map(|zone| {
+                Some((
+                    &zone.name,
+                    zone.services.iter().find(|one| one.name == *name)?,
+                ))
+            }))
+        });
+        if self.is_updating()
+            && online.iter().all(|(_, one)| !one.behind)
+            && offline.iter().any(|(_, one)| one.behind)
+        {
+            self.update.clear();
+        }
+        if !service.spec.is_per_zone() {
+            self.wanted = self
+                .wanted
+                .saturating_sub(offline.iter().map(|(_, one)| one.running).sum());
+            return;
+        }
+        self.wanted = online.iter().map(|(_, one)| one.wanted).sum();
+        self.running = online
+            .iter()
+            .filter(|(_, one)| !one.behind)
+            .map(|(_, one)| one.wanted)
+            .sum();
+        let is_first = |zone: &str| {
+            service
+                .spec
+                .labels
+                .get(ServiceSpec::FIRST_ZONES_LABEL)
+                .is_some_and(|all| all.split(',').any(|one| one.trim() == zone))
+        };
+        let first = offline
+            .iter()
+            .find(|(zone, one)| one.behind && is_first(zone) && self.is_updating());
+        let awaited = first
+            .map(|(zone, _)| format!("waits for zone {zone}, which comes first and is offline"))
+            .unwrap_or_default();
+        let failed = self.waiting.iter().find(|slot| slot.is_blocked());
+        self.waiting = online
+            .iter()
+            .filter(|(_, one)| one.behind)
+            .map(|(zone, one)| {
+                let (state, reason) = match failed {
+                    _ if !one.pending.is_empty() => ("pending", one.pending.as_str()),
+                    Some(slot) if one.running < one.wanted => {
+                        (slot.state.as_str(), slot.reason.as_str())
+                    }
+                    _ => ("behind", awaited.as_str()),
+                };
+                Slot {
+                    name: format!("{name}@{zone}"),
+                    state: state.to_owned(),
+                    reason: reason.to_owned(),
+                    message: String::new(),
+                    has_container: false,
+                }
+            })
+            .collect();
     }
 
     fn is_complete(&self) -> bool {

@@ -43,6 +43,12 @@ impl Stack<'_> {
             (ServiceSpec::REPLACE_AFTER_LABEL, time("replace_after")),
             (ServiceSpec::SINGLETON_LABEL, flag(shoal, "singleton")),
             (ServiceSpec::SOCKET_LABEL, text("socket")),
+            (ServiceSpec::PER_LABEL, text("per")),
+            (
+                ServiceSpec::FIRST_ZONES_LABEL,
+                list(shoal.texts_of("first_zones")),
+            ),
+            (ServiceSpec::ZONES_AT_ONCE_LABEL, number("zones_at_once")),
             (ServiceSpec::SCHEDULE_LABEL, text("schedule")),
             (ServiceSpec::TIME_ZONE_LABEL, text("time_zone")),
             (ServiceSpec::OVERLAP_LABEL, text("overlap")),

@@ -28,6 +28,11 @@ pub trait ImageSource: Send + Sync {
 
     /// Notes that an image is here only because a service needs it, so that it can be removed later.
     fn note_fetched<'a>(&'a self, engine: &'a EngineImages, image: &'a str) -> BoxFuture<'a, ()>;
+
+    /// Called if an image can't be fetched. Returns true, after a pause, if that may be due to an outage of the uplink.
+    fn wait_for_uplink<'a>(&'a self, _image: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
 }
 
 /// How far an image is, for people.

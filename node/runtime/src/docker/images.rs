@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bollard::{Docker, query_parameters::CreateImageOptionsBuilder};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::TryStreamExt;
 use shoal_host::in_use::InUse;
 use shoal_scheduler::spec::ServiceSpec;
@@ -64,7 +65,16 @@ impl Images {
             let _turn = (wanted.0.lock().await, self.fetches.acquire().await);
             // Another task may have fetched the image while this one waited.
             if usable(engine, image).await?.is_none() {
-                self.fetch(engine, image, credentials, &wanted.1).await?;
+                let credentials = credentials.shared();
+                loop {
+                    match self
+                        .fetch(engine, image, credentials.clone().boxed(), &wanted.1)
+                        .await
+                    {
+                        Err(NoImage::Refused(_)) if self.others.wait_for_uplink(image).await => {}
+                        fetched => break fetched?,
+                    }
+                }
             }
             usable(engine, image).await
         };

@@ -212,6 +212,27 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
                 .map(ToString::to_string),
         );
     }
+    for service in view.services.values().filter(|one| {
+        one.spec.is_per_zone()
+            && one
+                .spec
+                .container()
+                .mounts
+                .iter()
+                .any(|mount| mount.is_local_data())
+    }) {
+        let is_elsewhere = !service.spec.mode.is_global()
+            && view
+                .tasks
+                .values()
+                .any(|task| task.report.service == service.id && view.is_distant(task.node));
+        contents.left_out.extend(is_elsewhere.then(|| {
+            format!(
+                "the volumes of service {} in other zones: make a backup on a manager of each",
+                service.spec.name
+            )
+        }));
+    }
     let data = shared.data.borrow().clone();
     for one in &data.volumes {
         if one.is_left

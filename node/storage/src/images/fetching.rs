@@ -16,6 +16,7 @@ use shoal_runtime::{
 };
 use tokio::sync::Mutex;
 
+use super::zones;
 use super::{
     cache::Cache,
     layers::{Transfer, part_of},
@@ -78,7 +79,7 @@ impl ImageFetcher {
             cache: &self.cache,
             image,
             progress,
-            holders: holders.to_vec(),
+            holders: nearest(calls, holders),
             liars: BTreeSet::new(),
             done: 0,
             size: total(missing),
@@ -145,7 +146,15 @@ async fn describe(
     progress: &Progress,
 ) -> io::Result<Description> {
     let mut reason = "only workers have this image. Pull or build it on a manager".to_owned();
-    for node in holders.iter().filter(|node| calls.is_manager(**node)) {
+    let neighbours = holders
+        .iter()
+        .filter(|node| !calls.is_manager(**node) && zones::believes(calls, **node, image));
+    for node in Vec::from_iter(
+        holders
+            .iter()
+            .filter(|node| calls.is_manager(**node))
+            .chain(neighbours),
+    ) {
         progress.set(&calls.name_of(*node), 0, 0);
         match wire::ask(
             calls,
@@ -178,6 +187,7 @@ impl ImageSource for ImageFetcher {
             let Some(calls) = self.calls.get() else {
                 return Ok(false);
             };
+            let provider = zones::provider(calls, image).await;
             let mut holders = wire::holders(calls, image).await;
             // A registry may have the same name for several architectures.
             let misfit = |(_, found): &(NodeId, Found)| {
@@ -188,7 +198,9 @@ impl ImageSource for ImageFetcher {
                 .filter(|(_, found)| found.is_built)
                 .find_map(misfit);
             holders.retain(|holder| misfit(holder).is_none());
-            let is_near = |node: &NodeId| calls.round_trip(*node).is_some_and(|time| time < NEAR);
+            let is_near = |node: &NodeId| {
+                provider == Some(*node) || calls.round_trip(*node).is_some_and(|time| time < NEAR)
+            };
             holders.sort_by_cached_key(|(node, _)| !is_near(node));
             let is_better = |(node, found): &(NodeId, Found)| {
                 is_near(node)
@@ -214,7 +226,25 @@ impl ImageSource for ImageFetcher {
         })
     }
 
+    fn wait_for_uplink<'a>(&'a self, image: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            match self.calls.get() {
+                Some(calls) => zones::wait_for_uplink(calls, image).await,
+                None => false,
+            }
+        })
+    }
+
     fn note_fetched<'a>(&'a self, engine: &'a EngineImages, image: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(self.fetched.add(engine, image))
     }
+}
+
+/// The holders in this zone, or else all.
+fn nearest(calls: &Calls, holders: &[NodeId]) -> Vec<NodeId> {
+    let (far, near): (Vec<_>, Vec<_>) = holders
+        .iter()
+        .copied()
+        .partition(|node| calls.view.borrow().is_distant(*node));
+    if near.is_empty() { far } else { near }
 }

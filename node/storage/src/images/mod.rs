@@ -15,6 +15,7 @@ mod pruning;
 mod resolving;
 mod serving;
 mod wire;
+mod zones;
 mod zstd;
 
 pub use fetching::ImageFetcher;

@@ -71,6 +71,13 @@ impl ImageServer {
 
     /// Removes old layers and images from time to time. `keep`: how long an unused image stays.
     pub async fn keep_tidy(self, keep: Duration) {
+        tokio::join!(
+            super::zones::fetch_ahead(&self.calls, &self.engine),
+            self.prune_regularly(keep)
+        );
+    }
+
+    async fn prune_regularly(&self, keep: Duration) {
         loop {
             tokio::time::sleep(keep.clamp(Duration::from_secs(1), TIDY_EVERY_MAX)).await;
             self.cache.tidy(false);
@@ -111,14 +118,31 @@ impl ImageServer {
         request: Request,
         send: &mut SendStream,
     ) -> Result<(), Refusal> {
-        let (Request::Find { image } | Request::Describe { image } | Request::Layer { image, .. }) =
-            &request;
+        let (Request::Find { image }
+        | Request::Describe { image }
+        | Request::Layer { image, .. }
+        | Request::Provide { image }) = &request
+        else {
+            return Ok(calls::send_json(send, &Ok::<_, ()>(())).await?);
+        };
+        let view = self.calls.view.borrow().clone();
+        if matches!(request, Request::Provide { .. })
+            && let Some(service) = super::zones::service_of(&view, image, view.this_node)
+        {
+            self.engine
+                .fetch_image(service, image)
+                .await
+                .map_err(|refusal| Refusal::Failed(refusal.message))?;
+        }
         let engine = self
             .engine
             .images()
             .ok_or_else(|| Refusal::Failed("its engine does not answer".to_owned()))?;
         let image = self.image_for(&engine, from, image).await?;
         match request {
+            Request::Provide { .. } | Request::Ping => {
+                calls::send_json(send, &Ok::<_, ()>(())).await?
+            }
             Request::Find { .. } => {
                 calls::send_json(send, &Ok::<_, ()>(Found::from(image))).await?
             }

@@ -23,6 +23,8 @@ pub(super) const IMAGES: u8 = 11;
 pub(super) const PIECE_BYTES: u64 = 64 << 10;
 /// Time limit for a node to say whether it has an image.
 const FIND_TIME_MAX: Duration = Duration::from_secs(3);
+/// On a slow link, a handshake with losses takes this many round trips more.
+const FIND_ROUND_TRIPS: u32 = 30;
 /// The maximum number of nodes that are asked whether they have an image.
 const ASKED_MAX: usize = 64;
 /// Time limit for other answers. A node may have to save the image first.
@@ -31,6 +33,10 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1_800);
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all_fields = "PascalCase")]
 pub(super) enum Request {
+    /// Asks a neighbour to fetch an image for its zone. The answer comes when it has the image.
+    Provide { image: String },
+    /// Asks only for an answer.
+    Ping,
     /// Tell whether the engine has this image. Answer: `Found`.
     Find { image: String },
     /// Answer: a `Description`.
@@ -145,14 +151,37 @@ pub(super) async fn holders(calls: &Calls, image: &str) -> Vec<(NodeId, Found)> 
     let mut others: Vec<NodeId> = others.map(|node| node.id).collect();
     let is_large = others.len() > ASKED_MAX;
     others.sort_by_cached_key(|node| (is_large && !has_run(*node), entropy::bytes::<4>().ok()));
+    // Most nodes of other zones can't be dialled, so the zones of connected nodes are asked first.
+    let linked = std::collections::BTreeSet::from_iter(
+        others
+            .iter()
+            .filter(|node| calls.round_trip(**node).is_some())
+            .map(|node| view.zone_of(*node)),
+    );
+    others.sort_by_key(|node| view.is_distant(*node));
+    let (near, far) = others
+        .into_iter()
+        .partition(|node| !view.is_distant(*node) || linked.contains(view.zone_of(*node)));
+    let found = holders_among(calls, image, near).await;
+    if found.is_empty() {
+        holders_among(calls, image, far).await
+    } else {
+        found
+    }
+}
+
+async fn holders_among(calls: &Calls, image: &str, others: Vec<NodeId>) -> Vec<(NodeId, Found)> {
     let request = &Request::Find {
         image: image.to_owned(),
     };
     let answers = stream::iter(others).take(ASKED_MAX).map(|node| async move {
-        let (found, _) = timeout(FIND_TIME_MAX, ask::<Found>(calls, node, request))
-            .await
-            .ok()?
-            .ok()?;
+        let (found, _) = timeout(
+            FIND_TIME_MAX + calls.round_trip(node).unwrap_or_default() * FIND_ROUND_TRIPS,
+            ask::<Found>(calls, node, request),
+        )
+        .await
+        .ok()?
+        .ok()?;
         Some((node, found))
     });
     answers

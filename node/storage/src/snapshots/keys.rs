@@ -7,6 +7,7 @@ use std::time::Duration;
 use shoal_api_types::repository::{Folder, Location, Repository};
 use shoal_host::entropy;
 use shoal_membership::NodeId;
+use shoal_scheduler::{spec::zone, volume::zone_of_key};
 use shoal_scheduler::{
     task::FileId,
     view::{ClusterView, FileView},
@@ -23,7 +24,7 @@ fn short(id: FileId) -> String {
 }
 
 /// All keys, each with its id.
-pub(super) fn keys(view: &ClusterView) -> impl Iterator<Item = (String, &FileView)> {
+pub(crate) fn keys(view: &ClusterView) -> impl Iterator<Item = (String, &FileView)> {
     let secrets = view.secrets.values();
     let keys = secrets.filter(|secret| secret.spec.labels.contains_key(KEY_LABEL));
     keys.map(|secret| (short(secret.id), secret))
@@ -31,15 +32,34 @@ pub(super) fn keys(view: &ClusterView) -> impl Iterator<Item = (String, &FileVie
 
 /// The id of the first key that a node can open.
 fn first(view: &ClusterView) -> Option<String> {
-    let found = keys(view).find(|(_, secret)| !secret.readers.is_empty());
+    first_of(view, None)
+}
+
+/// The same for the copies of a zone.
+pub(crate) fn first_of(view: &ClusterView, zone: Option<&str>) -> Option<String> {
+    let found = keys(view)
+        .find(|(_, secret)| !secret.readers.is_empty() && zone_of_key(&secret.spec) == zone);
     found.map(|(id, _)| id)
 }
 
 impl Shared {
     /// The id of the key for new repositories. If there is none, the leader creates it, so that usually only one node does.
-    pub(super) async fn current_key(&self) -> Result<String, CopyFailure> {
+    pub(super) async fn current_key(&self, slot: &str) -> Result<String, CopyFailure> {
         let mut views = self.view.clone();
         let view = views.borrow().clone();
+        let service = slot.rsplit_once('.').map_or(slot, |(service, _)| service);
+        if view
+            .services
+            .values()
+            .any(|one| one.spec.name == service && one.spec.is_per_zone())
+        {
+            let zone = view.zone_of(self.me());
+            return first_of(&view, Some(zone)).ok_or_else(|| {
+                CopyFailure::interruption(format!(
+                    "zone {zone} has no key for copies yet: it gets one while it is online"
+                ))
+            });
+        }
         let leader = view
             .leader()
             .filter(|leader| *leader != self.me() && first(&view).is_none());
@@ -57,11 +77,12 @@ impl Shared {
             // If that fails, this node creates a key.
             let _ = timeout(CREATION_TIME_MAX, asked).await;
         }
-        self.create_key().await
+        self.create_key(None).await
     }
 
     /// Creates a key, unless there is one that a node can open. Returns its id.
-    pub(crate) async fn create_key(&self) -> Result<String, CopyFailure> {
+    pub(crate) async fn create_key(&self, zone: Option<&str>) -> Result<String, CopyFailure> {
+        let first = |view: &ClusterView| first_of(view, zone);
         let _alone = self.creating_key.lock().await;
         let mut views = self.view.clone();
         let view = views.borrow().clone();
@@ -72,7 +93,10 @@ impl Shared {
             CopyFailure::interruption(format!("can't create the key for copies: {why}"))
         };
         let value = entropy::bytes::<32>().map_err(|error| failure(error.to_string()))?;
-        let labels = [(KEY_LABEL.to_owned(), "true".to_owned())].into();
+        let labels = [(KEY_LABEL.to_owned(), "true".to_owned())]
+            .into_iter()
+            .chain(zone.map(|name| (zone::LABEL.to_owned(), name.to_owned())))
+            .collect();
         let name = |id| format!("key-of-copies-{}", short(id));
         let order =
             vault::order_for_managers(&view, name, labels, hex::encode(value).into_bytes().into());

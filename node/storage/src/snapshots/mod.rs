@@ -9,7 +9,7 @@ pub(super) mod checking;
 mod forwarding;
 mod frozen;
 pub(super) mod keeping;
-mod keys;
+pub(crate) mod keys;
 pub(super) mod mirror;
 pub(super) mod mirroring;
 pub(super) mod pausing;
@@ -99,8 +99,11 @@ pub(super) async fn fetch_copy(
 /// The passwords of all keys for copies, by their ids.
 pub(super) fn passwords(shared: &Shared) -> Result<BTreeMap<String, String>, CopyFailure> {
     let view = shared.view.borrow().clone();
-    let passwords =
-        keys::keys(&view).map(|(id, _)| shared.password(&id).map(|password| (id, password)));
+    let passwords = keys::keys(&view)
+        .filter(|(_, key)| {
+            shoal_scheduler::volume::zone_of_key(&key.spec).is_none() || key.own_key.is_some()
+        })
+        .map(|(id, _)| shared.password(&id).map(|password| (id, password)));
     passwords.collect()
 }
 

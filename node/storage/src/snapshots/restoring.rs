@@ -259,7 +259,7 @@ pub(super) async fn set_aside(
     if own.is_empty() {
         return Ok(None);
     }
-    let name = format!("{}/{slot}{ASIDE}", shared.current_key().await?);
+    let name = format!("{}/{slot}{ASIDE}", shared.current_key(slot).await?);
     let repository = shared.copies_on(shared.me(), &name)?;
     let restic = Restic(shared, &repository);
     let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();

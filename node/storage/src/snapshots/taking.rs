@@ -94,7 +94,7 @@ async fn take_now(
     settings: &Copies,
 ) -> Result<Vec<SnapshotResult>, CopyFailure> {
     let (job, mut names) = (&jobs[0], Vec::new());
-    let name = format!("{}/{}", shared.current_key().await?, job.slot);
+    let name = format!("{}/{}", shared.current_key(&job.slot).await?, job.slot);
     for one in &job.volumes {
         match shared.engine.volume(&one.volume.name).await {
             Ok(None) if one.is_former => continue,

@@ -11,6 +11,7 @@ use std::{
 
 use shoal_membership::NodeId;
 
+use super::desired::zones::{is_zoned, zoned};
 use crate::{
     lease::{Hold, Next, Voters},
     spec::ServiceSpec,
@@ -38,6 +39,9 @@ pub(crate) struct Leased {
     pub(crate) voters: Option<Voters>,
     /// The random number in this node's name as a voter. 0: it can't vote.
     pub(crate) store: u64,
+    /// The same two for the leases of this node's zone.
+    pub(crate) zone_voters: Option<Voters>,
+    pub(crate) zone_store: u64,
     /// What a user has ordered about the voters, until it is carried out.
     pub(crate) order: Option<VotersOrder>,
     /// How long other nodes usually take to answer a question of this node.
@@ -88,10 +92,12 @@ fn volume_lease_key(service_name: &str, slot: Slot) -> ServiceId {
 
 /// The key of the lease that the tasks of a slot need. `None`: they need none.
 pub(crate) fn lease_of(spec: &ServiceSpec, slot: Slot) -> Option<ServiceId> {
-    spec.needs_lease().then(|| match spec.is_singleton() {
-        true => lease_key(&spec.name),
-        false => volume_lease_key(&spec.name, slot),
-    })
+    spec.needs_lease()
+        .then(|| match spec.is_singleton() {
+            true => lease_key(&spec.name),
+            false => volume_lease_key(&spec.name, slot),
+        })
+        .map(|key| if spec.is_per_zone() { zoned(key) } else { key })
 }
 
 impl Leased {
@@ -99,7 +105,13 @@ impl Leased {
     pub(crate) fn lasting(&self, key: &ServiceId, now: Duration) -> Option<Hold> {
         // While the length of leases changes, this lease may have the old or the new one. Only the fence guarantees
         // that the task ends in time.
-        let length = self.voters.as_ref().map(Voters::shortest);
+        let length = if is_zoned(*key) {
+            &self.zone_voters
+        } else {
+            &self.voters
+        }
+        .as_ref()
+        .map(Voters::shortest);
         let length = length.unwrap_or_default();
         let least = now.saturating_add(length / SPARE);
         let hold = self.held.get(key).copied();
@@ -118,7 +130,10 @@ impl Leased {
         let is_lacking = |task: &TaskReport| {
             let name = &task.service_name;
             let keys = || [lease_key(name), volume_lease_key(name, task.slot)];
-            task.lease > 0 && keys().iter().any(|key| self.lacks.contains_key(key))
+            task.lease > 0
+                && keys().iter().any(|key| {
+                    self.lacks.contains_key(key) || self.lacks.contains_key(&zoned(*key))
+                })
         };
         let mut before = before.iter().filter(is_live);
         !self.lacks.is_empty() && before.any(|task| is_lacking(task) && !runs_on(task.id))

@@ -16,7 +16,7 @@ use crate::{
     gossip,
     lease::{Kept, Reply, Request, VoterAction, VoterAnswer, VoterQuestion, Voters},
     peer::{
-        Effect, Knowledge, Outbox, Ticket,
+        Knowledge, Outbox, Ticket,
         knowledge::{Desired, Leased, Life},
     },
 };
@@ -70,7 +70,7 @@ impl Leases {
             Request::Leases(statement) => self.voter.kept().has_numbers_for_demoted(statement),
             Request::Confirm | Request::Unknown => true,
         };
-        is_harmless || !desired.registry.trust().is_demoted(from)
+        is_harmless || self.scope.trusts(desired, from)
     }
 
     /// Whether this node may vote now. A node can't tell whether its disk has an old state. So it first compares its
@@ -90,7 +90,7 @@ impl Leases {
     pub(super) fn believes(&self, desired: &Desired, from: &NodeId, voters: &Voters) -> bool {
         let latest = self.holder.voters();
         let is_news = latest.is_none_or(|latest| voters.is_newer_than(latest));
-        !is_news || !desired.registry.trust().is_demoted(from)
+        !is_news || self.scope.trusts(desired, from)
     }
 
     /// Has this node's voter answer a question. `None`: the answer has to wait for the disk.
@@ -121,19 +121,14 @@ impl Leases {
     /// Stores which leases this node has granted, so that the next run of its agent knows them. This comes before the
     /// effects that follow from these leases.
     pub(super) fn hand_over(&self, out: &mut Outbox) {
-        let granted = Box::new(self.voter.granted());
-        out.effects.push_back(Effect::HandOver(granted));
+        out.hand_over_votes(self.scope.zone(), self.voter.granted());
     }
 
-    fn write(&mut self, out: &mut Outbox, kept: Kept) {
+    pub(super) fn write(&mut self, out: &mut Outbox, kept: Kept) {
         if self.writing.is_some() {
             return;
         }
-        let ticket = out.new_ticket();
-        out.effects.push_back(Effect::Keep {
-            ticket,
-            kept: Box::new(kept.clone()),
-        });
+        let ticket = out.keep_votes(self.scope.zone(), &kept);
         self.writing = Some((ticket, kept));
     }
 
@@ -194,7 +189,7 @@ impl Leases {
             }
         }
         let store = self.voter.id().store;
-        if known.leased.store != store {
+        if self.scope.zone().is_none() && known.leased.store != store {
             (known.leased.store, known.leased.has_old_disk) = (store, false);
             out.publisher.status_changed();
         }

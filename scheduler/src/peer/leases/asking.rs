@@ -25,9 +25,18 @@ impl Leases {
         inquiry: Inquiry,
     ) {
         let me = known.me();
-        let question = gossip::Question::Lease(inquiry.question.clone());
+        let (purpose, question) = match (self.scope.zone(), inquiry.question.clone()) {
+            (None, question) => (Purpose::Lease, gossip::Question::Lease(question)),
+            (Some(zone), question) => (
+                Purpose::ZoneLease,
+                gossip::Question::ZoneLease {
+                    zone: zone.to_owned(),
+                    question,
+                },
+            ),
+        };
         for node in inquiry.to.iter().filter(|node| **node != me) {
-            calls.ask(known, out, *node, Purpose::Lease, &question);
+            calls.ask(known, out, *node, purpose, &question);
         }
         let is_full = self.waiting.len() >= WAITING_MAX;
         if !inquiry.to.contains(&me) || is_full || !self.may_vote(&known.leased, &known.life) {

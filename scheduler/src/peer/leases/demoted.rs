@@ -33,7 +33,7 @@ impl Leases {
         let Request::Leases(statement) = request else {
             return;
         };
-        if !known.desired.registry.trust().is_demoted(&from) {
+        if self.scope.trusts(&known.desired, &from) {
             return;
         }
         let (now, owners) = (

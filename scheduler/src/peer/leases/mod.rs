@@ -3,14 +3,17 @@
 //! This node asks the voters for the leases that its tasks need (`asking.rs`). If it votes itself, it answers such
 //! questions (`answering.rs`), and helps to replace voters that are gone (`voting.rs`). Demoted nodes get only some
 //! leases (`demoted.rs`). All nodes learn of new voters from an entry in the registry (`spreading.rs`). `words.rs` has
-//! the explanations for users.
+//! the explanations for users. The services of a zone get their leases from voters in that zone (`chains.rs`, `founding.rs`).
 //!
 //! Nothing here chooses a node for a slot, or starts or stops a task. `lease/mod.rs` says why two nodes never have the
 //! same lease.
 
 mod answering;
 mod asking;
+mod chains;
 mod demoted;
+mod founding;
+mod scope;
 mod spreading;
 mod voting;
 mod words;
@@ -28,7 +31,9 @@ use crate::{
 };
 use answering::Asked;
 pub(super) use answering::WAITING_MAX;
+pub(super) use chains::Chains;
 use demoted::Departing;
+use scope::Scope;
 use spreading::Spreading;
 use voting::Voting;
 
@@ -37,6 +42,7 @@ const PACE: Duration = Duration::from_millis(10);
 
 /// The leases that this node has and grants.
 pub(crate) struct Leases {
+    scope: Scope,
     voter: Voter,
     holder: Holder,
     voting: Voting,
@@ -68,7 +74,10 @@ impl Leases {
     /// Starts with the state from the disk. `seed` must differ between the runs of an agent. `now`: the time since
     /// boot.
     pub(crate) fn new(me: NodeId, seed: u64, memory: &Memory, now: Duration) -> Self {
-        let kept = memory.voter.clone();
+        let kept = Kept {
+            zone: Vec::new(),
+            ..memory.voter.clone()
+        };
         // Before the first run, nobody could have a lease or grant one. So there is nothing to wait for.
         let is_first = kept.run <= 1;
         let granted = memory.granted.clone();
@@ -81,6 +90,7 @@ impl Leases {
             holder.learn(voters);
         }
         Self {
+            scope: Scope::Cluster,
             holder,
             voter: Voter::new(me, kept, granted, now),
             voting: Voting::new(Change::new(xxh3_64_with_seed(me.as_bytes(), seed))),
@@ -148,7 +158,9 @@ impl Leases {
 
     /// Asks for the leases that this node's tasks need, and gives the others back.
     fn follow_wishes(&mut self, leased: &Leased, clock: &Clock) {
-        let (now, wanted) = (clock.now.boot, &leased.wanted);
+        let mut wanted = leased.wanted.clone();
+        wanted.retain(|key, _| self.scope.has(key));
+        let (now, wanted) = (clock.now.boot, &wanted);
         if *wanted == self.wanted {
             return;
         }
@@ -184,9 +196,11 @@ impl Leases {
         let lacks = lacks
             .into_iter()
             .map(|key| (key, self.lack_of(known, &key)));
-        let lacks = lacks.collect();
-        known.leased.held = held;
-        known.leased.lacks = lacks;
+        let lacks = Vec::from_iter(lacks);
+        known.leased.held.retain(|key, _| !self.scope.has(key));
+        known.leased.held.extend(held);
+        known.leased.lacks.retain(|key, _| !self.scope.has(key));
+        known.leased.lacks.extend(lacks);
     }
 
     /// Learns who votes. Older news is ignored.
@@ -198,13 +212,20 @@ impl Leases {
     /// Handles a change of the voters that this node knows.
     pub(crate) fn note_voters(&mut self, known: &mut Knowledge) {
         let latest = self.holder.voters();
-        if latest.is_none() || known.leased.voters.as_ref() == latest {
+        let noted = match self.scope {
+            Scope::Cluster => &mut known.leased.voters,
+            Scope::Zone(_) => &mut known.leased.zone_voters,
+        };
+        if latest.is_none() || noted.as_ref() == latest {
             return;
         }
-        known.leased.voters = latest.cloned();
+        *noted = latest.cloned();
         self.must_keep_voters = true;
         self.voting.voters_changed(known.clock.now.boot);
-        self.plan_spreading(known);
+        match self.scope {
+            Scope::Cluster => self.plan_spreading(known),
+            Scope::Zone(_) => known.nodes.uplinks.is_stale = true,
+        }
     }
 
     /// Says whether this node may stop. If its agent ends now, stores which leases this node has granted, for the

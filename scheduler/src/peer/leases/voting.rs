@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use super::Leases;
+use super::scope::Scope;
 use crate::{
     lease::{
         Candidate, Change, ChangeStep, Next, Reply, Standing, VoterAnswer, VoterId, Voters, choose,
@@ -137,7 +138,7 @@ impl Leases {
         let Some(voters) = self.holder.voters().cloned() else {
             return;
         };
-        let turn = turn_of(known, &voters);
+        let turn = turn_of(known, &self.scope, &voters);
         if turn.is_some() {
             self.voting.acts_at = Some(now.saturating_add(LOOK_EVERY));
         }
@@ -154,7 +155,10 @@ impl Leases {
         let wish = self.voting.wish.as_ref();
         let wish = wish.filter(|(_, since)| is_turn(since.saturating_add(lasts)));
         let wish = wish.map(|(next, _)| next.clone());
-        let next = known.leased.ordered_next(&voters, now).or(wish);
+        let next = (self.scope == Scope::Cluster)
+            .then(|| known.leased.ordered_next(&voters, now))
+            .flatten()
+            .or(wish);
         let must_take_over = !voters.votes_alone() && is_turn(self.voting.learned_at);
         if next.is_some() || must_take_over {
             self.change_voters(known, out, calls, &voters, next.as_ref());
@@ -200,7 +204,8 @@ impl Leases {
     /// Decides which nodes should vote.
     fn look(&mut self, known: &Knowledge, voters: &Voters) {
         let now = known.clock.now.boot;
-        let (trust, apart) = (known.desired.registry.trust(), known.all_apart());
+        let mut apart = known.all_apart();
+        apart.retain(|_, others| others.iter().any(|other| !known.desired.is_distant(other)));
         // Without their only voter, the others could neither grant leases nor choose a new voter.
         let must_hurry =
             voters.members.len() == 1 && known.life.is_leaving() && has_singletons(&known.desired);
@@ -210,14 +215,12 @@ impl Leases {
             _ => STEADY_AFTER,
         };
         let mut candidates = Vec::new();
-        for node in known.desired.catalog.roster().keys() {
+        for node in &self.scope.candidates(&known.desired) {
             let present = voters.members.iter().find(|voter| voter.node == *node);
-            let Some(voter) = known.voter_id(node).or(present.copied()) else {
+            let Some(voter) = self.scope.voter_id(known, node).or(present.copied()) else {
                 continue;
             };
-            if trust.is_demoted(node) {
-                continue;
-            }
+
             let answer_time = known.leased.answer_times.get(node);
             let is_slow = |time: &Duration| length::check(voters.length, *time).is_err();
             let found = if !known.is_eligible(node) {
@@ -309,17 +312,17 @@ fn has_singletons(desired: &Desired) -> bool {
 }
 
 /// How long this node waits before it acts, so that usually only one node does. `None`: it leaves this to the voters.
-fn turn_of(known: &Knowledge, voters: &Voters) -> Option<Duration> {
-    let (me, trust) = (known.me(), known.desired.registry.trust());
+fn turn_of(known: &Knowledge, scope: &Scope, voters: &Voters) -> Option<Duration> {
+    let me = known.me();
     let may_act = |node: &NodeId| {
         let is_here = *node == me || known.is_eligible(node);
-        is_here && !trust.is_demoted(node)
+        is_here && scope.trusts(&known.desired, node)
     };
     // Nobody believes demoted nodes. If all voters were demoted, another node has to replace them.
     let are_demoted = voters
         .members
         .iter()
-        .all(|voter| trust.is_demoted(&voter.node));
+        .all(|voter| !scope.trusts(&known.desired, &voter.node));
     let actors = match are_demoted {
         true => known.desired.catalog.roster().keys().copied().collect(),
         false => voters.nodes(),

@@ -33,13 +33,22 @@ impl Leases {
             is_here_only: false,
         };
         let Some(voters) = self.holder.voters() else {
+            if let Some(zone) = self.scope.zone() {
+                return lack(format!(
+                    "until zone {zone} has voters, which it gets while it is online"
+                ));
+            }
             return lack("until the cluster has voters: run `shoal voters start`".to_owned());
         };
         let silent = self.silent_voters(known, voters);
         if silent.len() * 2 >= voters.members.len() && !silent.is_empty() {
             let names = names(&known.desired, silent.iter().copied());
             let (few, all) = (silent.len(), voters.members.len());
-            let words = format!("for {few} of {all} voters, which don't answer: {names} ({HINT})");
+            let hint = self.scope.zone().map_or(
+                HINT,
+                |_| "if they are gone for good, remove them: shoal node rm",
+            );
+            let words = format!("for {few} of {all} voters, which don't answer: {names} ({hint})");
             return Lack {
                 // Most voters are up, so another node may reach them and get the lease.
                 is_here_only: voters.has_majority(|voter| known.can_vote(voter)),
@@ -103,6 +112,10 @@ impl Leases {
         name: &str,
     ) -> Option<String> {
         let (key, now) = (lease_key(name), known.clock.now.boot);
+        let key = self
+            .scope
+            .zone()
+            .map_or(key, |_| crate::peer::knowledge::desired::zones::zoned(key));
         let own = self.holder.hold(&key, now);
         let own = own.map(|hold| (known.me(), hold.number, hold.until));
         // The vote of this node alone proves nothing. A node that is cut off also votes for itself.

@@ -84,7 +84,10 @@ impl Evicting {
         let silences = &mut self.silences;
         silences.retain(|node, _| roster.contains_key(node) && !nodes.presence.is_alive(node));
         for node in roster.keys().filter(|node| **node != me) {
-            if !nodes.presence.is_alive(node) {
+            // A zone may be offline for any time.
+            if !nodes.presence.is_alive(node)
+                && nodes.reaches_zone(desired, desired.catalog.zone_of(node))
+            {
                 let silence = silences.entry(*node).or_default();
                 *silence = silence.saturating_add(passed);
             }
@@ -120,6 +123,7 @@ pub(super) fn is_order(key: &Key) -> bool {
             | kind::NETWORK
             | kind::TOKEN
             | kind::VOLUME_HOME
+            | kind::ZONE_DATA
             | kind::SECRET
             | kind::CONFIG
             | kind::CONTENTS

@@ -13,6 +13,7 @@ use crate::{
     spec::NodeSpec,
     view::NodeFacts,
 };
+use crate::{peer::knowledge::Knowledge, spec::zone};
 
 /// Writes this node's facts and labels to the registry, unless they are there already. A founder also writes its
 /// own admission.
@@ -28,8 +29,16 @@ pub(crate) fn introduce(desired: &Desired, config: &Config, out: &mut Outbox) {
     }
     tell_facts(desired, config, out);
     let spec_key = Key::of(kind::NODE, name);
-    if !config.labels.is_empty() && desired.registry.entry(&spec_key).is_none() {
-        let labels = config.labels.clone();
+    let mut labels = config.labels.clone();
+    labels.remove(zone::LABEL);
+    if !labels.is_empty() && desired.registry.entry(&spec_key).is_none() {
+        labels.extend(
+            desired
+                .catalog
+                .member(&desired.me())
+                .into_iter()
+                .flat_map(|own| own.spec.labels.clone()),
+        );
         let spec = NodeSpec {
             role: "manager".into(),
             labels,
@@ -65,4 +74,47 @@ pub(crate) fn own_addresses_changed(nodes: &mut Nodes, clock: &Clock, addresses:
     if let Err(error) = nodes.membership.change_addresses(addresses, clock.now) {
         tracing::warn!(%error, "ignoring this node's new addresses: they can't be used");
     }
+}
+
+/// Puts this node into the zone of its settings, unless it has one. That waits until all nodes are known to support zones.
+pub(crate) fn enter_zone(known: &mut Knowledge, out: &mut Outbox) {
+    let (desired, roster) = (&known.desired, known.desired.catalog.roster());
+    let Some(name) = known.config.labels.get(zone::LABEL) else {
+        return;
+    };
+    let Some(own) = roster.get(&known.me()).filter(|_| {
+        (known.life.has_traded || roster.len() == 1)
+            && out.orders.waiting() == 0
+            && out.disk.takes_own()
+    }) else {
+        return;
+    };
+    let key = Key::of(kind::NODE, known.me().to_string());
+    if let Some(given) = own.spec.labels.get(zone::LABEL) {
+        if given != name {
+            tracing::warn!(
+                setting = name,
+                zone = given,
+                "this node has another zone than its settings say. To change it: shoal node update --zone"
+            );
+        }
+    } else if roster
+        .values()
+        .any(|node| node.facts.lacks_level(zone::LEVEL))
+    {
+        return;
+    } else if desired.may_find(&key, None) {
+        let mut spec = NodeSpec {
+            role: NodeSpec::MANAGER.into(),
+            ..own.spec.clone()
+        };
+        spec.labels.insert(zone::LABEL.to_owned(), name.clone());
+        out.record_fact(desired, key.clone(), desired.json_over(&key, &spec));
+    } else {
+        tracing::warn!(
+            zone = name,
+            "a worker, or a node of a locked cluster, can't choose its zone. On a manager: shoal node update --zone"
+        );
+    }
+    known.config.labels.remove(zone::LABEL);
 }

@@ -7,13 +7,17 @@
 //!
 //! Nothing here decides where tasks run.
 
+pub(super) mod datagrams;
+pub(super) mod distant;
 pub(super) mod evicting;
 pub(super) mod introducing;
 mod joining;
+pub(super) mod relaying;
 pub(super) mod returning;
 pub(super) mod stopping;
 pub(super) mod swim;
 pub(super) mod tokens;
+pub(super) mod uplinks;
 pub(super) mod vouching;
 
 use evicting::Evicting;
@@ -22,6 +26,8 @@ use vouching::Vouching;
 
 /// What this node has to do about members that don't answer, members that doubt its own admission, and join tokens.
 pub(super) struct Members {
+    pub(super) linking: uplinks::Linking,
+    pub(super) distant: distant::Distant,
     pub(super) evicting: Evicting,
     pub(super) vouching: Vouching,
     pub(super) tokens: Tokens,

@@ -6,40 +6,13 @@ use shoal_membership::{
     Addresses, Liveness, Member, MemberRecord, NodeId, Output, PublicKey, codec,
 };
 
-use crate::{
-    gossip::{open_datagram, seal_datagram},
-    peer::{
-        Effect, Knowledge, Outbox,
-        knowledge::{Clock, Desired, Nodes},
-        outbox::disk::INCARNATIONS_RESERVED,
-        replication::{calls::Calls, sync::Sync},
-    },
+use super::relaying;
+use crate::peer::{
+    Effect, Knowledge, Outbox,
+    knowledge::{Clock, Desired, Nodes},
+    outbox::disk::INCARNATIONS_RESERVED,
+    replication::{calls::Calls, sync::Sync},
 };
-
-/// Processes a datagram: root digests and a SWIM packet.
-pub(crate) fn datagram(
-    known: &mut Knowledge,
-    out: &mut Outbox,
-    sync: &mut Sync,
-    from: NodeId,
-    bytes: &[u8],
-) {
-    let (heartbeat, packet) = match open_datagram(bytes) {
-        Ok(parts) => parts,
-        Err(error) => {
-            tracing::debug!(%from, %error, "dropping a datagram that can't be read");
-            return;
-        }
-    };
-    sync.heard_roots(known, out, from, heartbeat);
-    if let Err(error) = known
-        .nodes
-        .membership
-        .handle_packet(from, packet, known.clock.now)
-    {
-        tracing::debug!(%from, %error, "dropping a SWIM packet");
-    }
-}
 
 /// Handles the outputs of the membership protocol. Returns whether they may concern other parts of the peer.
 pub(crate) fn poll_membership(
@@ -57,7 +30,7 @@ pub(crate) fn poll_membership(
         known.nodes.membership.advance(known.clock.now);
     }
     announce_to_missing(known, out);
-    let heartbeat = known.nodes.heartbeat(&known.desired);
+
     let mut has_news = false;
     while let Some(output) = known.nodes.membership.poll() {
         has_news |= !matches!(output, Output::Send { .. });
@@ -71,9 +44,10 @@ pub(crate) fn poll_membership(
                     keep_addresses(&mut known.nodes, out, to, addresses);
                     has_news = true;
                 }
-                let bytes = seal_datagram(heartbeat, &packet);
-                out.effects.push_back(Effect::Datagram { to, bytes });
+                relaying::send(known, out, to, &packet);
             }
+            // The member has moved to another zone since.
+            Output::Up(Member { id, .. }) | Output::Down(id) if known.desired.is_distant(&id) => {}
             Output::Up(member) => member_up(known, out, sync, calls, &member),
             Output::Changed(member) => {
                 member_changed(&mut known.nodes, &known.clock, out, sync, &member)
@@ -82,6 +56,7 @@ pub(crate) fn poll_membership(
             Output::PersistIncarnation(incarnation) => reserve_incarnations(out, incarnation),
             Output::Renewed(_) => {
                 out.republish_all(&known.nodes, &known.contact);
+                known.nodes.uplinks.is_stale |= known.desired.catalog.uses_zones();
                 // The others may have replaced this node.
                 known.leased.must_ask = true;
             }
@@ -91,7 +66,7 @@ pub(crate) fn poll_membership(
                     "this node's disk has an old state, as after a restored backup: starting a higher incarnation"
                 );
             }
-            Output::ProbeFailed(node) => out.effects.push_back(Effect::Redial(node)),
+            Output::ProbeFailed(node) => relaying::probe_failed(known, out, node),
             Output::Suspect(node) => {
                 tracing::debug!(%node, "a member is suspected to be down");
                 out.effects.push_back(Effect::Suspected(node));

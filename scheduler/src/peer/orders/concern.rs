@@ -115,11 +115,17 @@ impl Waiting {
         let Some(mut write) = self.writes.remove(&ticket) else {
             return;
         };
-        let candidates: Vec<NodeId> = known
+        let mut candidates: Vec<NodeId> = known
             .nodes
             .living_members()
             .filter(|node| !write.asked.contains(node))
             .collect();
+        candidates.sort_by_cached_key(|node| {
+            (
+                !known.nodes.is_near(node),
+                !known.nodes.uplinks.links.contains_key(node),
+            )
+        });
         let needed = write
             .wanted
             .saturating_sub(write.holders + write.outstanding);

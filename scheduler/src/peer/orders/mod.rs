@@ -29,7 +29,9 @@ mod site;
 mod token;
 pub(super) mod volume;
 mod voters;
+mod zone;
 
+use super::knowledge::desired::zones;
 use super::replication::restored;
 use crate::{
     access::GrantId,
@@ -177,7 +179,10 @@ impl Outbox {
         let wall = known.clock.now.wall;
         let writes = writes
             .into_iter()
-            .map(|(key, payload)| known.desired.registry.prepare(key, payload, wall))
+            .map(|write| {
+                let (key, payload) = zones::translated(&known.desired.registry, write);
+                known.desired.registry.prepare(key, payload, wall)
+            })
             .collect();
         self.disk.put_own(OwnWrites { writes, origin });
     }
@@ -201,7 +206,12 @@ fn draft_order(
     let draft = draft_of_kind(known, out, by, order);
     let draft = draft.map_err(|error| signing::hide_foreign_names(&known.desired, by, error))?;
     check_size(&draft)?;
-    Ok(draft)
+    let writes = draft
+        .writes
+        .into_iter()
+        .map(|write| zones::translated(&known.desired.registry, write))
+        .collect();
+    Ok(Draft { writes, ..draft })
 }
 
 fn draft_of_kind(
@@ -267,6 +277,7 @@ fn draft_of_kind(
             "only the agent can create a token's key".into(),
         )),
         Order::AddToken(id, record) => token::draft_token(&known.desired, &known.clock, id, record),
+        Order::InZone(name, token) => zone::draft_token(known, &name, *token),
         Order::AddPerson(grant) => people::draft_grant(known, by, *grant),
         Order::RemovePerson(name) => people::draft_removal(known, by, &name),
         Order::SetQuota(name, quota) => people::draft_quota(&known.desired, &name, quota),

@@ -30,6 +30,7 @@ pub(super) fn draft_node_update(
         return Err(OrderError::OutOfSequence);
     }
     // The role has its own entries, since this entry may be written on both sides of a partition at once.
+    super::zone::check_node(desired, node, &known.spec, spec)?;
     let of_manager = |spec: &NodeSpec| NodeSpec {
         role: NodeSpec::MANAGER.into(),
         ..spec.clone()

@@ -111,7 +111,10 @@ fn draft_removal(known: &Knowledge, node: NodeId, is_stolen: bool) -> Draft {
     writes.extend(reports_by(&known.desired, node));
     // The node's facts stay in the registry, since only the node itself may write them.
     let spec = Key::of(kind::NODE, name.clone());
-    if known.desired.registry.read(&spec).is_some() {
+    // The zone of a worker decides whether its entries about data count.
+    if known.desired.registry.read(&spec).is_some()
+        && known.desired.catalog.zone_of(&node) == crate::spec::zone::DEFAULT
+    {
         writes.push((spec, None));
     }
     writes.extend(token::without_tokens_of(&known.desired, node));

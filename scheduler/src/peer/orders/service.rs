@@ -326,6 +326,7 @@ fn check_references(
     own: Option<ServiceId>,
 ) -> Result<(), OrderError> {
     features::check(desired, spec)?;
+    super::zone::check_service(desired, spec, own)?;
     if let Some(cycle) = cycle_through(spec, |name| {
         Some(&*desired.catalog.service_named(name)?.spec)
     }) {

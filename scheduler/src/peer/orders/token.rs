@@ -3,6 +3,7 @@
 use shoal_membership::{NodeId, PublicKey, Signature};
 
 use super::draft::Draft;
+use crate::peer::knowledge::desired::zones::{with_zone, zone_in};
 use crate::{
     order::{Order, OrderError},
     payload::{TokenRecord, json},
@@ -60,11 +61,11 @@ impl Tokens {
             });
             admission = admission.with_proof(&written.write, &proof.ok_or(JoinDenied::NoProof)?);
         }
-        let mut draft = Draft::one(
-            Key::system(kind::MEMBER, node.to_string()),
-            json(&admission),
-            "",
-        );
+        let payload = match written.write.payload.as_deref().and_then(zone_in) {
+            Some(zone) => json(&admission).and_then(|payload| with_zone(&payload, &zone)),
+            None => json(&admission),
+        };
+        let mut draft = Draft::one(Key::system(kind::MEMBER, node.to_string()), payload, "");
         let use_key = Key::of(kind::TOKEN_USE, format!("{token}.{node}"));
         draft.writes.push((use_key, Some(b"{}".to_vec())));
         Ok(Some(draft))

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_membership::NodeId;
 
 use super::draft::Draft;
+use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     order::{Order, OrderError},
     payload::{VolumeHome, json},
@@ -91,6 +92,12 @@ pub(super) fn draft_release(
 ) -> Result<Draft, OrderError> {
     let name = name_of_slot(&slot);
     let Some(home) = known.desired.catalog.home(&slot) else {
+        if is_zoned(slot.0) {
+            return Err(OrderError::Zone(format!(
+                "{} has no data in this node's zone: run this on a manager of the zone that you mean",
+                slot_for_people(&known.desired, &slot)
+            )));
+        }
         return Err(OrderError::NotFound {
             kind: "volume home of",
             id: name,
@@ -360,11 +367,19 @@ fn without_homes(
     is_wanted: impl Fn(&SlotKey) -> bool,
 ) -> impl Iterator<Item = (Key, Option<Vec<u8>>)> {
     let homes = desired.registry.of_kind("system", kind::VOLUME_HOME);
-    let homes = homes.filter(move |(key, _, _)| {
-        let slot = slot_of_name(&key.name);
-        slot.is_some_and(|slot| is_wanted(&slot))
-    });
-    homes.map(|(key, _, _)| (key.clone(), None))
+    let of_zone = desired
+        .catalog
+        .zone_data()
+        .keys()
+        .filter(|key| key.kind == kind::VOLUME_HOME);
+    let homes = homes
+        .map(|(key, _, _)| key)
+        .chain(of_zone)
+        .filter(move |key| {
+            let slot = slot_of_name(&key.name);
+            slot.is_some_and(|slot| is_wanted(&slot))
+        });
+    homes.map(|key| (key.clone(), None))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub(crate) struct Forwarding {
 impl Outbox {
     /// Forwards a new record of another node, unless records arrive too quickly.
     pub(crate) fn forward(&mut self, known: &Knowledge, record: Record) {
-        let (peers, now) = (known.nodes.living.len(), known.clock.now.monotonic);
+        let (peers, now) = (known.nodes.living_here.len(), known.clock.now.monotonic);
         if self.forwarding.allows(record.body.len(), peers, now) {
             self.rumours.tell_record(record);
         }
@@ -55,7 +55,9 @@ impl Outbox {
             records: vec![record.clone()],
         });
         let managers = managers_for(&known.desired, known.me());
-        for to in managers.filter(|manager| known.nodes.presence.is_alive(manager)) {
+        for to in managers.filter(|manager| {
+            known.nodes.presence.is_alive(manager) && known.nodes.is_near(manager)
+        }) {
             let bytes = bytes.clone();
             self.effects.push_back(Effect::Rumour { to, bytes });
         }

@@ -10,13 +10,17 @@ pub(super) mod disk;
 mod forwarding;
 pub(super) mod publishing;
 pub(super) mod rumours;
+pub(super) mod votes;
 pub(super) mod write_requests;
 
 use std::collections::VecDeque;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use shoal_membership::NodeId;
 
+use super::knowledge::Knowledge;
+use crate::gossip::seal_datagram;
 use crate::{
     gossip::{Answer, seal_message},
     order::{OrderError, Receipt},
@@ -45,6 +49,7 @@ pub(crate) struct Outbox {
     forwarding: Forwarding,
     /// Requests to the disk.
     pub(crate) disk: Disk,
+    pub(crate) votes: votes::Votes,
     /// The highest incarnation that is reserved on the disk.
     pub(crate) incarnation_reserved: u64,
 }
@@ -60,6 +65,7 @@ impl Outbox {
             rumours: Rumours::default(),
             forwarding: Forwarding::default(),
             disk: Disk::default(),
+            votes: votes::Votes::default(),
             incarnation_reserved: 0,
         }
     }
@@ -68,6 +74,12 @@ impl Outbox {
     pub(crate) fn new_ticket(&mut self) -> Ticket {
         self.next_ticket += 1;
         Ticket(self.next_ticket)
+    }
+
+    /// Sends a packet, with the root digests in front.
+    pub(crate) fn datagram(&mut self, known: &Knowledge, to: NodeId, packet: &[u8]) {
+        let bytes = seal_datagram(known.nodes.heartbeat(&known.desired), packet);
+        self.effects.push_back(Effect::Datagram { to, bytes });
     }
 
     /// Answers a question of another node.

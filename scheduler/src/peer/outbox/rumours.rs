@@ -1,6 +1,7 @@
 //! Sends news to a few random peers. Each peer forwards news only once ("infect and die"). Anti-entropy delivers
 //! what gets lost.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rand::{RngExt, seq::SliceRandom};
@@ -26,6 +27,8 @@ pub(crate) struct Rumours {
     bytes: usize,
     /// The peer that sent this node the news. It does not get the news back.
     pub(crate) heard_from: Option<NodeId>,
+    /// The same, but also if the news came with a sync.
+    pub(crate) source: Option<NodeId>,
 }
 
 impl Rumours {
@@ -75,24 +78,66 @@ impl Outbox {
                 bytes: bytes.clone(),
             });
         }
+        self.tell_other_zones(nodes, rumours, &bytes);
+    }
+
+    /// Sends news over one link to each zone. It crosses an uplink once: a neighbour has told the hub its own news itself.
+    fn tell_other_zones(&mut self, nodes: &Nodes, mut rumours: Rumours, all: &[u8]) {
+        let mut links = Vec::from_iter(&nodes.uplinks.links);
+        links.sort_by_key(|(_, link)| link.expires_at);
+        let source_zone = rumours
+            .source
+            .and_then(|source| nodes.uplinks.links.get(&source))
+            .map(|link| &link.zone);
+        let is_from_neighbour = rumours
+            .source
+            .is_some_and(|source| !nodes.presence.is_distant(&source));
+        rumours.news.writes.clear();
+        rumours
+            .news
+            .records
+            .retain(|record| record.node == nodes.me());
+        for (zone, to) in
+            BTreeMap::from_iter(links.into_iter().map(|(node, link)| (&link.zone, *node)))
+        {
+            let bytes = match Some(zone) == source_zone
+                || (is_from_neighbour && nodes.uplinks.hubs.first() == Some(&to))
+            {
+                true if rumours.news.records.is_empty() => continue,
+                true => seal_message(&rumours.news),
+                false => all.to_vec(),
+            };
+            self.effects.push_back(Effect::Rumour { to, bytes });
+        }
     }
 }
 
 /// Random living peers except `but`. [`fanout`] gives their number.
 fn some_peers(nodes: &Nodes, out: &mut Outbox, but: Option<NodeId>) -> Vec<NodeId> {
     let mut peers: Vec<NodeId> = nodes
-        .living_members()
-        .filter(|node| Some(*node) != but)
+        .living_here
+        .iter()
+        .filter(|node| Some(*node) != but && !nodes.relays.detours.contains_key(node))
         .collect();
     peers.shuffle(&mut out.rng);
-    peers.truncate(fanout(peers.len()));
+    let rest = peers.split_off(fanout(peers.len()).min(peers.len()));
+    // The clients of a relay may hear nobody else.
+    peers.extend(
+        rest.into_iter()
+            .filter(|node| nodes.relays.clients.contains_key(node)),
+    );
     peers
 }
 
 /// A random living peer.
 pub(crate) fn any_peer(nodes: &Nodes, out: &mut Outbox) -> Option<NodeId> {
-    let number = nodes.living.len();
+    let number = nodes.living_here.len();
     (number > 0)
         .then(|| out.rng.random_range(0..number))
-        .and_then(|place| nodes.living.get(place))
+        .and_then(|place| {
+            (place..number)
+                .chain(0..place)
+                .filter_map(|place| nodes.living_here.get(place))
+                .find(|node| nodes.is_near(node))
+        })
 }

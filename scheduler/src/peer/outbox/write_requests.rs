@@ -198,7 +198,8 @@ impl Outbox {
         let held = desired
             .registry
             .read(&key)
-            .and_then(|signed| signed.write.payload.clone());
+            .and_then(|signed| signed.write.payload.clone())
+            .or_else(|| desired.catalog.zone_data().last(&key).map(<[u8]>::to_vec));
         let mut queue = self.orders.queue.iter_mut();
         let queued = queue.find_map(|queued| match queued {
             WriteRequest::Machine {

@@ -28,6 +28,23 @@ pub(crate) fn choose_clients<'a>(
     tasks: impl Iterator<Item = &'a mut TaskView>,
 ) {
     let me = known.me();
+    let tasks = tasks.filter_map(|task| {
+        if !known
+            .desired
+            .catalog
+            .per_zone()
+            .contains(&task.report.service)
+            || !known.desired.is_distant(&task.node)
+        {
+            return Some(task);
+        }
+        task.clients = if super::zones::suits(known, task.report.service, &task.node) {
+            Clients::OfAddress
+        } else {
+            Clients::None
+        };
+        None
+    });
     let is_in_doubt = |task: &&mut TaskView| {
         task.node != me
             && !task.report.state.is_terminal()

@@ -12,6 +12,7 @@ use shoal_membership::{
     codec,
 };
 
+use crate::spec::{Availability, ServiceSpec, zone};
 use crate::{
     job::Job,
     observed::{REFUSALS_MAX, Refusal, Topic},
@@ -46,7 +47,7 @@ pub(super) fn placement_input(known: &mut Knowledge) -> Option<placement::Input>
         load_caps: known.config.load_caps,
         services: services
             .iter()
-            .map(|(id, service)| (*id, quotas.placed_spec(service)))
+            .map(|(id, service)| (*id, in_own_zone(known, quotas.placed_spec(service))))
             .collect(),
         nodes: eligible.nodes.clone(),
         refusals: all_refusals(known, &eligible.may_refuse),
@@ -112,6 +113,12 @@ pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::N
     };
     let addresses = known.nodes.addresses_of(id);
     let mut labels = node.spec.labels.clone();
+    if known.desired.catalog.uses_zones() {
+        labels.insert(zone::LABEL.to_owned(), node.spec.zone().to_owned());
+    }
+    // An unreachable node keeps its slots. If most zones are on this side, it gets no new ones.
+    let is_cut_off = known.nodes.uplinks.majority_since.is_some()
+        && known.nodes.presence.unreachable_since(id).is_some();
     if bugs::is(Bug::CapFromLiveAverage) {
         let own_load = known.live_slots_of(&known.me()).len();
         let weight = match *id == known.me() {
@@ -128,7 +135,10 @@ pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::N
         addresses: addresses.iter().map(|address| address.ip()).collect(),
         labels,
         facts: node.facts.clone(),
-        availability: node.spec.availability,
+        availability: match node.spec.availability {
+            Availability::Active if is_cut_off => Availability::Pause,
+            other => other,
+        },
         is_demoted: known.desired.registry.trust().is_demoted(id),
     })
 }
@@ -203,7 +213,9 @@ fn first_homes(desired: &Desired) -> impl Iterator<Item = (SlotKey, placement::H
                 .any(|(_, home)| home.is_released && home.service == service.spec.name);
             catalog
                 .member(&node)
-                .filter(|_| !is_released)
+                .filter(|_| {
+                    !(is_released || service.spec.is_per_zone() && desired.is_distant(&node))
+                })
                 .map(|node| node.facts.hostname.clone())
         };
         let homes = placement::Home::first_homes(&service.spec, hostname);
@@ -242,6 +254,19 @@ fn placement_homes(desired: &Desired) -> BTreeMap<SlotKey, placement::Home> {
             ))
         })
         .collect()
+}
+
+/// Tells placement for which zone it plans a service that runs in each.
+fn in_own_zone(known: &Knowledge, spec: Arc<ServiceSpec>) -> Arc<ServiceSpec> {
+    if !spec.is_per_zone() {
+        return spec;
+    }
+    let is_wanted = known
+        .desired
+        .neighbours()
+        .iter()
+        .any(|id| placement::meets_constraints(&spec, *id, &placement_node(known, id)));
+    placement::in_zone(&spec, is_wanted.then(|| known.desired.zone()))
 }
 
 #[cfg(test)]

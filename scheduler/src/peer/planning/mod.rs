@@ -11,3 +11,4 @@ mod collecting;
 pub(super) mod drawing;
 pub(super) mod placing;
 pub(super) mod sealing;
+pub(super) mod zones;

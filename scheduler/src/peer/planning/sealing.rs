@@ -218,6 +218,20 @@ pub(crate) fn sealed(desired: &Desired, out: &mut Outbox, secret: FileId, keys: 
 /// The certificate of a website is for all nodes, because each of them serves all sites. The keys with which
 /// certificates are ordered or signed are for all managers, and so are those of copies and backups.
 pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
+    let catalog = &known.desired.catalog;
+    if let Some(zone) = volume::zone_of_key(&secret.record.spec) {
+        // Only managers can seal the key to a new node of the zone.
+        let central = known
+            .desired
+            .promoted()
+            .filter(|node| catalog.zone_of(node) == catalog.centre());
+        let keepers = keepers(secret.record.id, central)
+            .into_iter()
+            .chain(keepers(secret.record.id, known.desired.promoted()).pop());
+        return keepers
+            .chain(catalog.nodes_in(zone).iter().copied())
+            .collect();
+    }
     let services = known.desired.catalog.services().values();
     let users: Vec<_> = services
         .filter(|service| {
@@ -266,6 +280,12 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
         let may_open = |node: &NodeId| !known.desired.is_paused(node) || held.contains_key(node);
         let demoted = owners.chain(all).filter(|node| trust.is_demoted(node));
         readers.extend(demoted.filter(may_open));
+        // When a zone needs another of its nodes, it may be cut off.
+        for service in users.iter().filter(|service| service.spec.is_per_zone()) {
+            readers.extend(catalog.roster().keys().filter(|node| {
+                trust.is_demoted(node) && super::zones::suits(known, service.record.id, node)
+            }));
+        }
     }
     readers
 }

@@ -11,6 +11,8 @@ use crate::{
 
 /// The maximum number of open questions.
 pub(crate) const CALLS_MAX: usize = 256;
+/// The least time that a node of another zone has for an answer.
+pub(crate) const DISTANT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a question was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub(crate) enum Purpose {
     Trade,
     /// To get, keep or give back leases, or to change who votes on them.
     Lease,
+    /// The same inside a zone.
+    ZoneLease,
     /// To find the differences between two member lists, apart from a sync.
     Members,
     /// To tell a peer of members that its list lacks. The answer does not matter.
@@ -66,7 +70,7 @@ impl Calls {
             .clock
             .now
             .monotonic
-            .saturating_add(known.config.timing.question_timeout);
+            .saturating_add(timeout(known, &peer));
         if self.under_way.len() >= CALLS_MAX {
             self.unanswered.push(Call {
                 peer,
@@ -101,10 +105,19 @@ pub(crate) fn note_answer_time(known: &mut Knowledge, call: &Call) {
     if !matches!(call.purpose, Purpose::Compare | Purpose::Lease) {
         return;
     }
-    let timeout = known.config.timing.question_timeout;
+    let timeout = timeout(known, &call.peer);
     let asked_at = call.deadline.saturating_sub(timeout);
     let took = known.clock.now.monotonic.saturating_sub(asked_at);
     known.leased.answered_within(call.peer, took);
+}
+
+fn timeout(known: &Knowledge, peer: &NodeId) -> Duration {
+    let usual = known.config.timing.question_timeout;
+    if known.desired.is_distant(peer) {
+        usual.max(DISTANT_TIMEOUT)
+    } else {
+        usual
+    }
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl Purging {
     /// Purges this node's old tombstones that all members have held.
     pub(crate) fn poll(&mut self, known: &Knowledge, out: &mut Outbox) {
         let now = known.clock.now.monotonic;
-        self.note_agreement(&known.desired);
+        self.note_agreement(&known.desired, &known.nodes);
         if self.next > now {
             return;
         }
@@ -144,7 +144,7 @@ impl Purging {
     }
 
     /// If all nodes on the roster have the same root digest as this node, they hold all of its tombstones. Notes this.
-    fn note_agreement(&mut self, desired: &Desired) {
+    fn note_agreement(&mut self, desired: &Desired, nodes: &Nodes) {
         if !self.awaits_agreement() {
             return;
         }
@@ -156,6 +156,10 @@ impl Purging {
         let (root, me) = (desired.registry.digests().root(), desired.me());
         let all_agree = self.roster.iter().all(|node| {
             *node == me
+                || nodes
+                    .observed
+                    .zone_report(node)
+                    .is_some_and(|report| report.root == root)
                 || desired
                     .heard
                     .get(node)

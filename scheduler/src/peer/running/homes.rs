@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use shoal_membership::NodeId;
 
 use super::{Running, missing::Missing, updating};
+use crate::peer::knowledge::desired::zones::plain_key;
 use crate::{
     job::Job,
     payload::{VolumeHome, json},
@@ -233,7 +234,10 @@ impl Running {
         out: &mut Outbox,
         changed: &BTreeSet<Key>,
     ) {
-        let homes = changed.iter().filter(|key| key.kind == kind::VOLUME_HOME);
+        let homes = changed
+            .iter()
+            .map(|key| plain_key(key, known.desired.zone()).unwrap_or_else(|| key.clone()))
+            .filter(|key| key.kind == kind::VOLUME_HOME);
         let homes: BTreeSet<SlotKey> = homes.filter_map(|key| slot_of_name(&key.name)).collect();
         if homes.is_empty() {
             return;
@@ -272,6 +276,7 @@ pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
             let slot = (task.service, task.slot);
             let is_placed = known.placing.slots.get(&slot) == Some(&Some(*node));
             if is_placed
+                && !known.desired.catalog.per_zone().contains(&task.service)
                 && let Some(home) = unrecorded_home(&known.desired, *node, task)
                 && updating::is_first_manager_for(&known.desired, &known.nodes, task.service)
             {

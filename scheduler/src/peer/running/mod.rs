@@ -30,6 +30,7 @@ mod starting;
 mod turns;
 mod updating;
 mod wishes;
+mod zones;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -223,7 +224,8 @@ impl Running {
         let concerning = BTreeSet::from_iter(owners.keys().copied().chain(running));
         known.tasks.watch(&concerning);
         let elsewhere = known.elsewhere(&concerning);
-        let awaited = known.awaited();
+        let mut awaited = known.awaited();
+        awaited.extend(zones::awaited(known, owners.keys()));
         let mut decision = reconcile(&Situation {
             now: known.clock.now.monotonic,
             me,

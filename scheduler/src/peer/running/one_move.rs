@@ -164,7 +164,10 @@ impl Move {
             .iter()
             .any(|slot| moving::own_home(desired, slot).is_some());
         // Other nodes refuse the writes of a demoted node.
-        if is_here && desired.is_demoted() && out.disk.takes_own() {
+        if is_here
+            && !desired.may_keep_data(&desired.me(), self.wish.slot.0)
+            && out.disk.takes_own()
+        {
             return false;
         }
         if self.deadline.is_none_or(|at| at <= now) {

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use shoal_membership::NodeId;
 
+use crate::peer::knowledge::Knowledge;
 use crate::{
     peer::knowledge::Placing,
     placement::{self, Weight},
@@ -55,4 +56,23 @@ fn turn_among(nodes: impl Iterator<Item = NodeId>, me: NodeId, service: ServiceI
         .filter(|node| rank(*node) > own)
         .take(TURNS_MAX)
         .count() as u32
+}
+
+/// The same for a service that runs in each zone. The centre hears all zones first.
+pub(super) fn in_fleet(known: &Knowledge, service: ServiceId) -> Duration {
+    let (desired, centre) = (&known.desired, known.desired.catalog.centre());
+    let is_central = desired.zone() == centre;
+    let turn = turn_among(
+        desired.promoted().filter(|node| {
+            known.nodes.presence.is_alive(node)
+                && (desired.catalog.zone_of(node) == centre) == is_central
+        }),
+        known.me(),
+        service,
+    );
+    if is_central {
+        turn
+    } else {
+        TURN * TURNS_MAX as u32 + turn
+    }
 }

@@ -10,6 +10,7 @@ use std::{
 use shoal_membership::NodeId;
 
 use super::turns;
+use crate::update::has_failed;
 use crate::{
     payload::{UpdateFinding, json},
     peer::{
@@ -98,14 +99,17 @@ impl Updating {
         let after_another = service.record.after_another;
         let heard = former.heard.get(&(id, update)).copied().unwrap_or(now);
         self.heard.insert((id, update), heard);
-        let slots = slots_seen(&known.desired, &known.placing, id, &tasks);
+        let slots = slots_seen(&known.desired, &known.nodes, &known.placing, id, &tasks);
         let rollout = Rollout {
             config: &config,
             goes_on: stage.goes_on() || stage.is_over(),
             after_another: after_another.then_some(heard),
             slots: &slots,
         };
-        let progress = rollout.look(now);
+        let progress = match known.desired.catalog.uses_zones() && !stage.is_over() {
+            true => super::zones::progress(known, service, &rollout),
+            false => rollout.look(now),
+        };
         tracing::debug!(service = %id, update, ?stage, ?slots, ?progress, "checking a service update");
         let is_planned = known.placing.plan.services.contains_key(&id);
         let found = match progress.failed {
@@ -114,13 +118,16 @@ impl Updating {
             None => None,
         };
         let due = found.filter(|_| stage.goes_on()).and_then(|found| {
-            let wait = turns::wait(
-                &known.placing,
-                known.me(),
-                id,
-                &slots,
-                progress.failed.is_none(),
-            );
+            let wait = match service.spec.is_per_zone() {
+                true => turns::in_fleet(known, id),
+                false => turns::wait(
+                    &known.placing,
+                    known.me(),
+                    id,
+                    &slots,
+                    progress.failed.is_none(),
+                ),
+            };
             self.write_down(known, out, (id, update), found, wait, former)
         });
         let next = [self.look_again_at, progress.look_again_at, due];
@@ -180,7 +187,10 @@ impl Updating {
         let known = desired.catalog.services().get(service);
         let stage = known.and_then(Service::unfinished);
         let progress = self.progress.get(service);
-        let Some(progress) = progress.filter(|_| stage == Some(Stage::Paused)) else {
+        let Some(progress) = progress.filter(|_| {
+            stage == Some(Stage::Paused)
+                || (stage == Some(Stage::Updating) && desired.catalog.per_zone().contains(service))
+        }) else {
             return BTreeSet::new();
         };
         let previous = known.and_then(|service| service.previous.as_ref());
@@ -274,6 +284,7 @@ pub(super) fn is_first_manager_for(desired: &Desired, nodes: &Nodes, service: Se
 
 fn slots_seen(
     desired: &Desired,
+    nodes: &Nodes,
     placing: &Placing,
     service: ServiceId,
     tasks: &SlotTasks,
@@ -285,6 +296,12 @@ fn slots_seen(
     let is_global = known.spec.mode.is_global();
     // All members, dead or alive. Otherwise nodes that disagree about that would form different batches.
     let planned: Vec<Slot> = match is_global {
+        true if known.spec.is_per_zone() => desired
+            .neighbours()
+            .iter()
+            .copied()
+            .map(Slot::Node)
+            .collect(),
         true => desired
             .catalog
             .roster()
@@ -303,6 +320,7 @@ fn slots_seen(
             Some(Some(owner)) if seen.runs && desired.is_paused(owner) => {
                 seen.updated_since.is_some()
             }
+            Some(Some(owner)) if nodes.presence.unreachable_since(owner).is_some() => false,
             Some(owner) => owner.is_some(),
             None => !is_global,
         };
@@ -331,17 +349,6 @@ type SlotTasks = BTreeMap<Slot, SlotSeen>;
 fn has_started(report: &TaskReport) -> bool {
     let has_begun = matches!(report.state, TaskState::Starting | TaskState::Running);
     has_begun || report.ran_at.is_some() || report.exit_code.is_some()
-}
-
-/// Whether a task ended by itself before it was running, or within the monitor time after it began to run. A task that
-/// could not start because its container engine was lost (`Orphaned`) says nothing about the update.
-fn has_failed(report: &TaskReport, monitor: Duration) -> bool {
-    let has_ended = matches!(
-        report.state,
-        TaskState::Failed | TaskState::Rejected | TaskState::Complete
-    );
-    let ran_for = report.ran_at.map(|at| report.state_at.saturating_sub(at));
-    has_ended && ran_for.is_none_or(|ran_for| ran_for < monitor)
 }
 
 fn success(stage: Stage) -> Option<(Finding, String)> {

@@ -78,7 +78,7 @@ fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bo
     let is_up = |node: &NodeId| *node == known.me() || known.nodes.presence.is_alive(node);
     let troubles = records(CopyTopic::Trouble).filter(|(node, _)| gets_copies && is_up(node));
     let troubles = troubles.map(|(_, record)| harmless(&record.trouble));
-    let worker = node.filter(|node| gets_copies && desired.registry.trust().is_demoted(node));
+    let worker = node.filter(|node| gets_copies && !desired.may_keep_data(node, slot.0));
     let worker = worker.map(|node| {
         let node = desired.name_for_people(&node);
         format!("{node} is a worker, and only managers make copies. To change that: shoal node promote {node}")

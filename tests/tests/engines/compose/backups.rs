@@ -237,3 +237,23 @@ volumes: {data: {x-shoal: {copies: 1, restore_after: never}}}");
         app.soon("c exec db cat /data/f", "first");
     }
 }
+
+/// The command before the snapshot does what the start of a task does after a restore: it moves the data from the anchor
+/// into the folder.
+#[test]
+fn a_backup_follows_data_that_moves_into_its_folder_meanwhile() {
+    let Some(turn) = Turn::take() else { return };
+    let app = App::new(
+        turn.lab(),
+        "settling",
+        r#"services:
+  db: {IDLE, volumes: ['./folder:/folder', 'named:/named', '/var/lib/docker/volumes:/all']}
+volumes:
+  named: {x-shoal: {copies: 1, every: 24h, before: 'mv /all/settling_folder*/_data/restored /folder || true'}}"#,
+    );
+    app.sh("c up -d");
+    let listed = app.sh("export RESTIC_PASSWORD=p RESTIC_REPOSITORY=repo
+        touch $(echo /var/lib/docker/volumes/settling_folder*/_data)/restored
+        shoal backup create >&2; ls folder; restic --no-cache find restored | grep -c /restored");
+    assert_eq!(listed, "restored\n1");
+}

@@ -98,6 +98,21 @@ fn limits_ports_networks_and_the_log_driver_are_passed_on() {
 }
 
 #[test]
+fn templates_know_the_zone_and_the_labels_of_the_node() {
+    let mut launch = launch_of(
+        r#"{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"web","Env":["A={{.Node.Zone}}/{{.Node.Labels.room}}/{{index .Node.Labels \"a.b\"}}"]}}}"#,
+    );
+    for (label, value, expanded) in [
+        ("room", "back", "A=default/back/"),
+        ("shoal.zone", "shop-7", "A=shop-7/back/"),
+        ("a.b", "c", "A=shop-7/back/c"),
+    ] {
+        launch.node_labels.insert(label.into(), value.into());
+        assert_eq!(container_of(&launch).body.env.unwrap(), [expanded]);
+    }
+}
+
+#[test]
 fn templates_are_expanded() {
     let launch = launch_of(
         r#"{"Name":"web","Labels":{"zone":"a","a.b":"c"},"TaskTemplate":{"ContainerSpec":{"Image":"web",

@@ -22,7 +22,9 @@ impl Desired {
     /// Whether the other nodes would accept this write from this node. After its eviction, they accept none until it
     /// has fetched the cluster's state.
     pub(crate) fn may_write(&self, key: &Key, payload: Option<&[u8]>) -> bool {
-        let is_allowed = !self.is_demoted() || subject(self.me(), key, payload) == Subject::Author;
+        let is_allowed = !self.is_demoted()
+            || super::zones::is_of_zone(key)
+            || subject(self.me(), key, payload) == Subject::Author;
         is_allowed && !self.is_returning()
     }
 

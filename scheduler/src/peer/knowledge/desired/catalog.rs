@@ -11,12 +11,14 @@ use imbl::OrdMap;
 use shoal_membership::NodeId;
 
 pub(crate) use super::homes::{name_of_slot, slot_of_name};
+use super::zones::{self, ZoneData};
 use super::{
     copies::CopyRecords,
     files::Files,
     homes::read_home,
     service::{Service, read_service, service_of_finding},
 };
+use crate::spec::zone;
 use crate::{
     payload::{NetworkRecord, VolumeHome},
     ports::{self, PublishedPorts},
@@ -32,6 +34,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) admitted_at: Duration,
+    pub(crate) admitted_by: NodeId,
     pub(crate) spec: NodeSpec,
     pub(crate) facts: NodeFacts,
     pub(crate) version: u64,
@@ -45,6 +48,8 @@ pub(crate) struct Touched {
     pub(crate) services: bool,
     pub(crate) trust: bool,
     pub(crate) purges: bool,
+    /// The zone of a node, or which services run in each zone.
+    pub(crate) zones: bool,
 }
 
 /// The decoded entries that placement and users need.
@@ -62,6 +67,10 @@ pub(crate) struct Catalog {
     files: Files,
     cluster: ClusterSpec,
     is_locked: bool,
+    zones: Arc<BTreeMap<String, Vec<NodeId>>>,
+    admitters: Vec<NodeId>,
+    per_zone: BTreeSet<ServiceId>,
+    zone_data: ZoneData,
     /// Grows with each change.
     pub(crate) revision: u64,
     /// Grows when entries about nodes change.
@@ -188,6 +197,46 @@ impl Catalog {
         homes.filter(move |(slot, _)| !used.contains(&slot.0))
     }
 
+    /// The nodes on the roster, by zone.
+    pub(crate) fn zones(&self) -> &BTreeMap<String, Vec<NodeId>> {
+        &self.zones
+    }
+
+    pub(crate) fn nodes_in(&self, zone: &str) -> &[NodeId] {
+        self.zones.get(zone).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn zone_of(&self, node: &NodeId) -> &str {
+        self.member(node)
+            .map_or(zone::DEFAULT, |node| node.spec.zone())
+    }
+
+    /// The nodes that have admitted others, and so could be dialled. The one that has admitted most comes first.
+    pub(crate) fn admitters(&self) -> &[NodeId] {
+        &self.admitters
+    }
+
+    /// The zone through which most nodes have joined.
+    pub(crate) fn centre(&self) -> &str {
+        self.admitters
+            .first()
+            .or(self.nodes.keys().next())
+            .map_or(zone::DEFAULT, |node| self.zone_of(node))
+    }
+
+    /// The services that each zone runs for itself.
+    pub(crate) fn per_zone(&self) -> &BTreeSet<ServiceId> {
+        &self.per_zone
+    }
+
+    pub(crate) fn uses_zones(&self) -> bool {
+        self.zones.len() > 1 || !self.per_zone.is_empty()
+    }
+
+    pub(crate) fn zone_data(&self) -> &ZoneData {
+        &self.zone_data
+    }
+
     pub(crate) fn copies(&self) -> &CopyRecords {
         &self.copies
     }
@@ -209,6 +258,11 @@ impl Catalog {
     pub(crate) fn refresh(&mut self, registry: &Registry, changed: &BTreeSet<Key>) -> Touched {
         self.revision += 1;
         let mut touched = Touched::default();
+        let (nodes_revision, per_zone, used_zones) = (
+            self.nodes_revision,
+            self.per_zone.clone(),
+            self.uses_zones(),
+        );
         for key in changed {
             match key.kind.as_str() {
                 kind::SERVICE => {
@@ -242,7 +296,7 @@ impl Catalog {
                 }
                 kind::VOLUME_COPY => {
                     if let Some(slot) = slot_of_name(&key.name) {
-                        self.copies.refresh(registry, key, slot);
+                        self.copies.refresh(registry, &self.zone_data, key, slot);
                         // If the home was removed, the plan depends on whether there is a copy.
                         let home = self
                             .homes
@@ -280,12 +334,53 @@ impl Catalog {
         if touched.trust {
             self.refresh_roster(registry);
         }
+        let have_nodes_changed = self.nodes_revision != nodes_revision;
+        touched.zones = ((have_nodes_changed && self.refresh_zones()) || self.per_zone != per_zone)
+            && (used_zones || self.uses_zones());
+        let zone = self.zone_of(&registry.author().node);
+        if have_nodes_changed
+            || changed
+                .iter()
+                .any(|key| zones::plain_key(key, zone).is_some())
+        {
+            let data = ZoneData::read(registry, zone);
+            let keys = BTreeSet::from_iter(data.differences(&self.zone_data).cloned());
+            self.zone_data = data;
+            touched.services |= !keys.is_empty() && self.refresh(registry, &keys).services;
+        }
         touched
+    }
+
+    /// Returns whether a zone has other nodes now.
+    fn refresh_zones(&mut self) -> bool {
+        let (mut zones, mut admitted) = (
+            BTreeMap::<&str, Vec<NodeId>>::new(),
+            BTreeMap::<NodeId, usize>::new(),
+        );
+        for (id, node) in &self.nodes {
+            zones.entry(node.spec.zone()).or_default().push(*id);
+            *admitted.entry(node.admitted_by).or_default() += 1;
+        }
+        self.admitters = admitted
+            .keys()
+            .copied()
+            .filter(|node| self.nodes.contains_key(node))
+            .collect();
+        self.admitters
+            .sort_by_key(|node| std::cmp::Reverse(admitted[node]));
+        let zones = Arc::new(
+            zones
+                .into_iter()
+                .map(|(name, nodes)| (name.to_owned(), nodes))
+                .collect(),
+        );
+        std::mem::replace(&mut self.zones, zones) != self.zones
     }
 
     fn refresh_service(&mut self, registry: &Registry, key: &Key) {
         if let Some(id) = self.ids.remove(&key.name) {
             self.services.remove(&id);
+            self.per_zone.remove(&id);
         }
         let Some(entry) = registry.entry(key) else {
             return;
@@ -297,6 +392,8 @@ impl Catalog {
         {
             Some(Ok(Some(service))) => {
                 self.ids.insert(key.name.clone(), service.record.id);
+                self.per_zone
+                    .extend(service.spec.is_per_zone().then_some(service.record.id));
                 self.services.insert(service.record.id, service);
             }
             Some(Err(error)) => {
@@ -329,7 +426,7 @@ impl Catalog {
             return;
         }
         let admission_key = Key::system(kind::MEMBER, name.clone());
-        let Some((_, signed)) = registry.read_as::<Admission>(&admission_key) else {
+        let Some((admission, signed)) = registry.read_as::<Admission>(&admission_key) else {
             return;
         };
         let spec_key = Key::of(kind::NODE, name.clone());
@@ -353,7 +450,9 @@ impl Catalog {
         let version = versions.fold(0, u64::saturating_add);
         let read = Node {
             admitted_at,
-            spec: spec.unwrap_or_default(),
+            admitted_by: signed.write.author.node,
+            spec: spec
+                .unwrap_or_else(|| zones::first_spec(&admission, signed.write.payload.as_deref())),
             facts: facts.unwrap_or_default(),
             version,
             updated_at,
@@ -383,7 +482,7 @@ impl Catalog {
         let Some(slot) = slot_of_name(&key.name) else {
             return;
         };
-        match read_home(registry, slot) {
+        match read_home(registry, &self.zone_data, slot) {
             Some(home) => self.homes.insert(slot, home.after_move()),
             None => self.homes.remove(&slot),
         };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use shoal_membership::NodeId;
 
+use super::zones::{ZoneData, is_zoned};
 use crate::{
     reconcile::SlotKey,
     registry::{Key, Registry, kind},
@@ -53,7 +54,13 @@ impl CopyRecords {
     }
 
     /// Decodes an entry again. `slot`: the slot in its name.
-    pub(super) fn refresh(&mut self, registry: &Registry, key: &Key, slot: SlotKey) {
+    pub(super) fn refresh(
+        &mut self,
+        registry: &Registry,
+        zone: &ZoneData,
+        key: &Key,
+        slot: SlotKey,
+    ) {
         let node = key.name.split('.').nth(2).and_then(|id| id.parse().ok());
         let Some(node) = node else {
             return;
@@ -63,8 +70,11 @@ impl CopyRecords {
             return;
         };
         let records = self.0.entry(slot).or_default();
-        let written = payloads::<CopyRecord>(registry, key).into_iter();
-        match written.max_by_key(CopyRecord::age_key) {
+        let written = match is_zoned(slot.0) {
+            true => zone.payloads(|other| other == key),
+            false => payloads(registry, key),
+        };
+        match written.into_iter().max_by_key(CopyRecord::age_key) {
             Some(record) => records.insert((topic, node), record),
             None => records.remove(&(topic, node)),
         };

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use super::copies::payloads;
+use super::zones::{ZoneData, is_zoned};
 use crate::{
     payload::VolumeHome,
     reconcile::SlotKey,
@@ -11,7 +12,12 @@ use crate::{
 };
 
 /// The home that is recorded under a slot.
-pub(super) fn read_home(registry: &Registry, slot: SlotKey) -> Option<VolumeHome> {
+pub(super) fn read_home(registry: &Registry, zone: &ZoneData, slot: SlotKey) -> Option<VolumeHome> {
+    if is_zoned(slot.0) {
+        let homes = zone
+            .payloads(|key| key.kind == kind::VOLUME_HOME && slot_of_name(&key.name) == Some(slot));
+        return homes.into_iter().max_by_key(VolumeHome::generation);
+    }
     let own = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
     let entries = registry.of_kind("system", kind::VOLUME_HOME);
     let keys = entries.map(|(key, _, _)| key);

@@ -16,9 +16,11 @@ pub(in crate::peer) mod quotas;
 pub(in crate::peer) mod returning;
 pub(in crate::peer) mod service;
 mod subnets;
+pub(in crate::peer) mod zones;
 
 use serde::{Serialize, de::DeserializeOwned};
 use shoal_membership::NodeId;
+use shoal_membership::ServiceId;
 
 use crate::{
     payload::rewritten,
@@ -81,6 +83,29 @@ impl Desired {
     pub(crate) fn name_for_people(&self, node: &NodeId) -> String {
         let name = self.catalog.name_of(node).map(harmless);
         name.unwrap_or_else(|| node.to_string())
+    }
+
+    /// The zone of this node.
+    pub(crate) fn zone(&self) -> &str {
+        self.catalog.zone_of(&self.me())
+    }
+
+    /// Whether a node is in another zone.
+    pub(crate) fn is_distant(&self, node: &NodeId) -> bool {
+        self.catalog.zones().len() > 1 && self.catalog.zone_of(node) != self.zone()
+    }
+
+    /// The nodes of this node's zone, itself included.
+    pub(crate) fn neighbours(&self) -> &[NodeId] {
+        self.catalog.nodes_in(self.zone())
+    }
+
+    /// Whether a node may keep copies of a service's data, and take the data over.
+    pub(crate) fn may_keep_data(&self, node: &NodeId, service: ServiceId) -> bool {
+        match self.catalog.per_zone().contains(&service) {
+            true => !self.is_distant(node),
+            false => !self.registry.trust().is_demoted(node),
+        }
     }
 
     pub(crate) fn is_paused(&self, node: &NodeId) -> bool {

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 
+use super::zones::{is_zoned, zoned};
 use crate::{
     job::Job,
     payload::{ConflictingChange, JobRecord, ServiceRecord, UpdateFinding},
@@ -141,6 +142,13 @@ pub(super) fn read_service(
     let spec: ServiceSpec = serde_json::from_str(record.spec.get()).map_err(unreadable)?;
     // Honest authors validate the spec, hostile ones may not.
     spec.validate().map_err(|error| error.to_string())?;
+    record.data_of = match spec.is_per_zone() {
+        // The node that creates the service can't see what an earlier one has left in other zones. So the name decides.
+        true => Some(zoned(ServiceId(
+            u128::from(xxhash_rust::xxh3::xxh3_64(spec.name.as_bytes())) << 64,
+        ))),
+        false => record.data_of.filter(|id| !is_zoned(*id)),
+    };
     let siblings = entry.siblings();
     let conflicts = siblings
         .iter()

@@ -52,6 +52,12 @@ impl Nodes {
         let living = self.presence.alive();
         let living = living.filter(|node| roster.contains_key(node));
         self.living = Living(living.collect());
+        self.living_here = Living(
+            self.living
+                .iter()
+                .filter(|node| !self.presence.is_distant(node))
+                .collect(),
+        );
     }
 
     /// Updates the list after a member came up or went down.
@@ -59,6 +65,9 @@ impl Nodes {
         let is_living =
             self.presence.is_alive(&node) && desired.catalog.roster().contains_key(&node);
         self.living.set(node, is_living);
+        if !self.presence.is_distant(&node) {
+            self.living_here.set(node, is_living);
+        }
     }
 
     /// The living members, except this node.

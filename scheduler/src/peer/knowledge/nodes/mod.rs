@@ -3,6 +3,7 @@
 //! `presence.rs` decides which members count as present, and `living.rs` lists those that are alive.
 
 pub(in crate::peer) mod living;
+pub(in crate::peer) mod paths;
 pub(in crate::peer) mod presence;
 
 use std::{collections::BTreeSet, time::Duration};
@@ -35,6 +36,10 @@ pub(crate) struct Nodes {
     pub(crate) presence_due: Option<Duration>,
     /// The living members of the roster, except this node.
     pub(crate) living: Living,
+    /// Those of them that are in this zone.
+    pub(crate) living_here: Living,
+    pub(crate) uplinks: paths::Uplinks,
+    pub(crate) relays: paths::Relays,
     /// Nodes that came up before this node knew their names. They are logged later.
     pub(crate) nameless: BTreeSet<NodeId>,
     /// The latest records of all nodes.
@@ -73,6 +78,9 @@ impl Nodes {
             presence: Presence::new(&config.timing, now.monotonic),
             presence_due: None,
             living: Living::default(),
+            living_here: Living::default(),
+            uplinks: paths::Uplinks::default(),
+            relays: paths::Relays::default(),
             nameless: BTreeSet::new(),
             observed: Observed::default(),
             ports: Vec::new(),

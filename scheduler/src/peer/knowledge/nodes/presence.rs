@@ -16,6 +16,12 @@ struct NodePresence {
     incarnation: u64,
     is_alive: bool,
     was_heard: bool,
+    /// Whether it is in another zone.
+    is_distant: bool,
+    /// Until when nobody knows whether it lives (monotonic).
+    unknown_until: Duration,
+    /// Since when no link leads to it, or to a neighbour that knows its fate (monotonic).
+    unreachable_since: Option<Duration>,
     /// When SWIM last reported the node as down (monotonic).
     down_since: Option<Duration>,
     /// When SWIM last reported the node as up after it was down or had restarted (monotonic).
@@ -63,7 +69,7 @@ impl Presence {
         let known = self.nodes.get_or_default(node);
         let is_new = known.addresses != addresses;
         known.addresses = addresses;
-        if !known.is_alive {
+        if !known.is_alive && !known.is_distant {
             self.restless.insert(node);
         }
         self.addresses_revision += u64::from(is_new);
@@ -94,6 +100,7 @@ impl Presence {
         known.is_alive = true;
         known.was_heard = true;
         known.down_since = None;
+        (known.unreachable_since, known.unknown_until) = (None, Duration::ZERO);
         known.announces = 0;
         match known.former {
             Some(_) => self.restless.insert(node),
@@ -107,6 +114,7 @@ impl Presence {
         known.is_alive = false;
         known.was_heard = true;
         known.down_since = Some(now);
+        (known.unreachable_since, known.unknown_until) = (None, Duration::ZERO);
         known.next_announce = now;
         self.restless.insert(node);
     }
@@ -123,6 +131,66 @@ impl Presence {
             self.nodes.remove(node);
         }
         self.restless.retain(|node| self.nodes.get(node).is_some());
+    }
+
+    /// Notes whether a node is in another zone. After a change, its state is unknown: for a neighbour, until `grace_ends`.
+    pub(crate) fn set_distant(
+        &mut self,
+        node: NodeId,
+        is_distant: bool,
+        now: Duration,
+        grace_ends: Duration,
+    ) {
+        if self.is_distant(&node) == is_distant {
+            return;
+        }
+        self.revision += 1;
+        let known = self.nodes.get_or_default(node);
+        known.is_distant = is_distant;
+        match is_distant {
+            true => self.lose_sight(node, now),
+            false => {
+                *known = NodePresence {
+                    addresses: known.addresses.clone(),
+                    unknown_until: grace_ends,
+                    ..NodePresence::default()
+                };
+                self.restless.insert(node);
+            }
+        }
+    }
+
+    pub(crate) fn is_distant(&self, node: &NodeId) -> bool {
+        self.nodes.get(node).is_some_and(|known| known.is_distant)
+    }
+
+    /// Notes that a node of another zone has become unreachable.
+    pub(crate) fn lose_sight(&mut self, node: NodeId, now: Duration) {
+        self.revision += 1;
+        let known = self.nodes.get_or_default(node);
+        (known.is_alive, known.unreachable_since, known.unknown_until) =
+            (false, Some(now), Duration::MAX);
+    }
+
+    /// Lets an unreachable node count as down.
+    pub(crate) fn give_up(&mut self, node: NodeId) {
+        self.revision += u64::from(
+            !std::mem::take(&mut self.nodes.get_or_default(node).unknown_until).is_zero(),
+        );
+    }
+
+    pub(crate) fn unreachable_since(&self, node: &NodeId) -> Option<Duration> {
+        self.nodes.get(node)?.unreachable_since
+    }
+
+    pub(crate) fn was_heard(&self, node: &NodeId) -> bool {
+        self.nodes.get(node).is_some_and(|known| known.was_heard)
+    }
+
+    pub(crate) fn is_alive_in(&self, node: &NodeId, incarnation: u64) -> bool {
+        self.nodes
+            .get(node)
+            .is_some_and(|known| known.is_alive && known.incarnation == incarnation)
     }
 
     pub(crate) fn is_alive(&self, node: &NodeId) -> bool {
@@ -181,6 +249,7 @@ impl Presence {
     pub(crate) fn status(&self, node: &NodeId, phase: Phase, now: Duration) -> NodeStatus {
         match self.nodes.get(node) {
             Some(known) if known.is_alive => NodeStatus::Ready,
+            Some(known) if now < known.unknown_until => NodeStatus::Unknown,
             Some(known) if phase == Phase::Away && self.is_awaited(known, now) => NodeStatus::Away,
             Some(known) if known.was_heard => NodeStatus::Down,
             _ if now < self.boot_ends => NodeStatus::Unknown,
@@ -206,7 +275,7 @@ impl Presence {
         self.restless.retain(|node| {
             nodes.get_mut(node).is_some_and(|known| {
                 known.former = known.former.filter(|(_, until)| *until > now);
-                !known.is_alive || known.former.is_some()
+                (!known.is_alive && known.unreachable_since.is_none()) || known.former.is_some()
             })
         });
         let awaited = self.restless().filter_map(|(_, known)| {
@@ -217,7 +286,11 @@ impl Presence {
             .restless()
             .filter_map(|(_, known)| known.former.map(|(_, until)| until));
         let boot = (self.boot_ends > now).then_some(self.boot_ends);
-        awaited.chain(former).chain(boot).min()
+        let unknown = self
+            .restless()
+            .map(|(_, known)| known.unknown_until)
+            .filter(|until| *until > now && *until < Duration::MAX);
+        awaited.chain(former).chain(unknown).chain(boot).min()
     }
 
     fn restless(&self) -> impl Iterator<Item = (&NodeId, &NodePresence)> {
@@ -264,6 +337,6 @@ impl Presence {
 impl NodePresence {
     /// Whether the node is not alive, but has a known address.
     fn is_missing(&self) -> bool {
-        !self.is_alive && !self.addresses.is_empty()
+        !self.is_alive && !self.is_distant && !self.addresses.is_empty()
     }
 }

@@ -9,6 +9,7 @@ use std::{
 use shoal_membership::NodeId;
 
 use super::{Tasks, times::Times};
+use crate::observed::ZoneReport;
 use crate::{
     observed::{
         Phase, Record, Topic,
@@ -26,6 +27,8 @@ use crate::{
 pub(crate) struct Reports {
     pub(crate) incarnation: u64,
     pub(crate) tasks: Arc<Vec<Arc<TaskReport>>>,
+    /// The tasks that the node runs for another zone. Their slots are not the slots of this zone, so they are kept apart.
+    pub(crate) foreign: Vec<Arc<TaskReport>>,
     /// The slots of the tasks that have not ended. The list is only replaced if it has changed.
     pub(crate) slots: RunningSlots,
     /// When this node first heard of each task (monotonic).
@@ -35,6 +38,23 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<TaskReport>> {
+        self.tasks.iter().chain(&self.foreign)
+    }
+
+    fn sort_by_zone(&mut self, desired: &Desired, node: &NodeId) {
+        let is_distant = desired.is_distant(node);
+        if !is_distant && self.foreign.is_empty() {
+            return;
+        }
+        let (foreign, tasks): (Vec<_>, Vec<_>) = self
+            .all()
+            .cloned()
+            .partition(|task| is_distant && desired.catalog.per_zone().contains(&task.service));
+        self.slots = running_slots(tasks.iter().map(|task| &**task));
+        (self.foreign, self.tasks) = (foreign, Arc::new(tasks));
+    }
+
     /// When this node first saw a task of this report run (monotonic). `None`: the task does not run.
     pub(crate) fn running_since(&self, task: &TaskReport) -> Option<Duration> {
         (task.state == TaskState::Running).then(|| self.seen_running_at.of(task.id))
@@ -42,7 +62,7 @@ impl Reports {
 
     /// Copies the times of the tasks that the previous report also had.
     fn keep_times_of(&mut self, before: &Self, now: Duration) {
-        let known = BTreeMap::from_iter(before.tasks.iter().map(|task| (task.id, task)));
+        let known = BTreeMap::from_iter(before.all().map(|task| (task.id, task)));
         let (mut heard, mut running) = (Vec::new(), Vec::new());
         for task in self.tasks.iter() {
             let known = known.get(&task.id);
@@ -61,6 +81,9 @@ impl Knowledge {
     /// Stores a record of another node, or one that this node made in an earlier run. Returns whether it was news.
     pub(crate) fn keep_record(&mut self, record: &Record) -> bool {
         let kept = self.config.verifier.keep(record);
+        if let Content::Zone(report) = kept.content() {
+            self.zone_reported(record, report);
+        }
         if !self.nodes.observed.apply(kept.clone()) {
             return false;
         }
@@ -92,6 +115,7 @@ impl Knowledge {
         let mut reports = Reports {
             incarnation: record.incarnation,
             tasks: reported.tasks.clone(),
+            foreign: Vec::new(),
             slots: reported.slots.clone(),
             heard_at: Times::all(now),
             seen_running_at: Times::all(now),
@@ -102,9 +126,10 @@ impl Knowledge {
             .get(&record.node)
             .cloned()
             .unwrap_or_default();
-        if !before.tasks.is_empty() {
+        if before.all().next().is_some() {
             reports.keep_times_of(&before, now);
         }
+        reports.sort_by_zone(&self.desired, &record.node);
         self.leased.must_ask |= self.leased.has_freed_lease(&before.tasks, &reports.tasks);
         match reports.slots == before.slots {
             true => reports.slots = before.slots,
@@ -179,6 +204,40 @@ impl Knowledge {
             }
         }
         elsewhere
+    }
+
+    fn zone_reported(&mut self, record: &Record, report: &ZoneReport) {
+        let (before, uplinks) = (
+            self.nodes.observed.zone_report(&record.node),
+            &mut self.nodes.uplinks,
+        );
+        uplinks.is_stale |= before.is_none_or(|before| !before.has_links_of(report))
+            || !self
+                .nodes
+                .presence
+                .is_alive_in(&record.node, record.incarnation);
+        let is_news = |node: &&NodeId| {
+            before.is_none_or(|before| before.missing.binary_search(node).is_err())
+        };
+        let neighbours = self
+            .desired
+            .catalog
+            .nodes_in(self.desired.catalog.zone_of(&record.node))
+            .iter();
+        uplinks.doubted.extend(
+            neighbours
+                .filter(|node| report.missing.binary_search(node).is_ok())
+                .filter(is_news),
+        );
+    }
+
+    /// Sorts the tasks of all nodes again, after a node or a service has changed its zones.
+    pub(crate) fn sort_reports_by_zone(&mut self) {
+        for (node, mut reports) in self.tasks.reports.clone() {
+            reports.sort_by_zone(&self.desired, &node);
+            self.tasks.set_reports(node, reports);
+        }
+        self.all_running_slots_changed();
     }
 
     fn must_move_from(&self, node: &NodeId) -> bool {

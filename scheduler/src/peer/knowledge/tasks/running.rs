@@ -108,7 +108,11 @@ impl Knowledge {
         for node in confirmed_by(&self.desired, self.me()) {
             let running = self.tasks.running_slots_of(&node);
             let running = running.iter().map(|running| confirmation(node, running));
-            confirmed.extend(running.filter(is_right));
+            confirmed.extend(
+                running
+                    .filter(|one| !self.desired.catalog.per_zone().contains(&one.service))
+                    .filter(is_right),
+            );
         }
         confirmed
     }
@@ -186,6 +190,8 @@ impl Knowledge {
             return reported;
         }
         let mut unconfirmed = reported.to_vec();
+        // A zone must work without managers, and all its nodes have the secrets of its services anyway.
+        unconfirmed.retain(|running| !self.desired.catalog.per_zone().contains(&running.service));
         for manager in managers_for(&self.desired, node) {
             // Both lists are sorted.
             let all = self.nodes.observed.confirmations_of(&manager);

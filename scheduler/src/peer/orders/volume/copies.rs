@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use super::{group::Group, ownership, slot_for_people, with_home};
+use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     order::OrderError,
     payload::{Restore, VolumeHome, json},
@@ -129,7 +130,9 @@ pub(in crate::peer::orders) fn takeover(
         restore,
     }: &Takeover,
 ) -> Vec<(Key, Option<Vec<u8>>)> {
-    let homes = homes.iter().filter(|_| desired.may_endorse());
+    let homes = homes
+        .iter()
+        .filter(|slot| desired.may_endorse() || is_zoned(slot.0));
     let writes = homes.filter_map(|slot| {
         let home = desired.catalog.home(slot);
         let home = home.filter(|home| home.node == from.to_string())?;
@@ -263,6 +266,9 @@ pub(in crate::peer::orders) fn warning(
             )
         });
     };
+    if spec.is_per_zone() {
+        return None;
+    }
     if copies.restore_after.is_some() && others == 1 {
         return Some(format!(
             "with two managers, the volumes of service {name} can't always be restored automatically, and its tasks may \

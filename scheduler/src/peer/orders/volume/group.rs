@@ -97,7 +97,9 @@ impl Group {
             let name = slot_for_people(desired, slot);
             return Err(format!("{name} has no data in a local volume"));
         };
-        if desired.registry.trust().is_demoted(&from) {
+        if desired.registry.trust().is_demoted(&from)
+            && !desired.catalog.per_zone().contains(&slot.0)
+        {
             let node = desired.name_for_people(&from);
             return Err(format!(
                 "{node} has the data, but is a worker, and only managers can hand data over. To change that: shoal \
@@ -239,9 +241,13 @@ impl Group {
         slot: &SlotKey,
     ) -> (Vec<NodeId>, Option<(NodeId, String)>) {
         let spec = desired.catalog.services().get(&slot.0).map(|one| &one.spec);
+        let is_per_zone = desired.catalog.per_zone().contains(&slot.0);
         let nodes = placing.input.nodes.iter().filter(|(id, node)| {
             let may_run = spec.is_some_and(|spec| placement::may_run(spec, **id, node));
-            **id != self.from && may_run && node.availability == Availability::Active
+            **id != self.from
+                && may_run
+                && !(is_per_zone && desired.is_distant(id))
+                && node.availability == Availability::Active
         });
         let mut nodes: Vec<_> = nodes.collect();
         let followers = self.followers(placing);
@@ -260,8 +266,7 @@ impl Group {
             let name = &node.hostname;
             let worker =
                 || format!("{name} is a worker, which gets data only by shoal volume move");
-            match node
-                .is_demoted
+            match (node.is_demoted && !is_per_zone)
                 .then(worker)
                 .or_else(|| self.obstacle_on(desired, *id, node))
             {
@@ -285,9 +290,11 @@ impl Group {
         for slot in &self.slots {
             // The plan may be older than the last update.
             let service = desired.catalog.services().get(&slot.0);
-            input
-                .services
-                .extend(service.map(|one| (slot.0, one.spec.clone())));
+            input.services.extend(
+                service
+                    .filter(|one| !one.spec.is_per_zone())
+                    .map(|one| (slot.0, one.spec.clone())),
+            );
             if let Some(home) = input.homes.get_mut(slot) {
                 home.node = to;
             }

@@ -6,6 +6,7 @@ use rand::RngExt;
 use shoal_membership::NodeId;
 
 use super::{group::Group, ownership, slot_for_people};
+use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     observed::{MoveReport, MoveStage},
     order::OrderError,
@@ -140,7 +141,7 @@ pub(in crate::peer::orders) fn handover(
     homes: &[SlotKey],
     to: NodeId,
 ) -> Vec<(Key, Option<Vec<u8>>)> {
-    if !desired.may_endorse() {
+    if !desired.may_endorse() && !homes.iter().all(|slot| is_zoned(slot.0)) {
         return Vec::new();
     }
     let own = homes

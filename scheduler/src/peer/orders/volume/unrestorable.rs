@@ -17,7 +17,7 @@ fn is_restored(spec: &ServiceSpec) -> bool {
 }
 
 fn lack_of_machines(known: &Knowledge, spec: &ServiceSpec) -> Option<String> {
-    spec.copies()?;
+    spec.copies().filter(|_| !spec.is_per_zone())?;
     let name = &spec.name;
     let managers = known
         .placing

@@ -107,13 +107,16 @@ impl Copying {
         may_copy: impl Fn(&Group) -> bool,
     ) {
         self.jobs.wakes_at = None;
-        let is_able = known.desired.may_endorse() && known.life.stopping.is_none();
+        let is_able = !known.desired.is_returning()
+            && (!known.desired.is_demoted() || known.desired.catalog.uses_zones())
+            && known.life.stopping.is_none();
         let groups = match is_able {
             true => copies::copied_groups(&known.desired),
             false => Vec::new(),
         };
         let (mut own, others): (Vec<_>, Vec<_>) = groups
             .into_iter()
+            .filter(|(slot, ..)| known.desired.may_keep_data(&known.me(), slot.0))
             .partition(|(_, group, _)| group.from == known.me());
         own.retain(|(_, group, _)| may_copy(group));
         self.taking.poll(known, out, &mut self.jobs, &own);

@@ -243,9 +243,14 @@ impl Round {
         let desired = &known.desired;
         if self.served.len() < settings.count {
             let missing = settings.count - self.served.len();
+            let keepers = if desired.catalog.per_zone().contains(&slot.0) {
+                "nodes in the zone"
+            } else {
+                "managers"
+            };
             let few = || {
                 format!(
-                    "{missing} of {} copies can't be made: there are too few other managers, or some are down",
+                    "{missing} of {} copies can't be made: there are too few other {keepers}, or some are down",
                     settings.count
                 )
             };
@@ -276,8 +281,10 @@ fn keepers(known: &Knowledge, slot: &SlotKey) -> Vec<NodeId> {
         .map(|one| &one.spec);
     let copies = copies::copies_of(&known.desired, slot);
     let nodes = known.placing.input.nodes.iter();
-    let nodes = nodes.filter(|(id, node)| {
-        !node.is_demoted && **id != known.me() && known.nodes.presence.is_alive(id)
+    let nodes = nodes.filter(|(id, _)| {
+        known.desired.may_keep_data(id, slot.0)
+            && **id != known.me()
+            && known.nodes.presence.is_alive(id)
     });
     let mut nodes: Vec<_> = nodes.collect();
     nodes.sort_by_cached_key(|(id, node)| {

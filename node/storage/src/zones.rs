@@ -1,0 +1,104 @@
+//! The data that a zone keeps for itself. Each zone has its own key for copies, and its workers may copy and move this data.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use shoal_api_types::repository::Folder;
+use shoal_membership::NodeId;
+use shoal_scheduler::{
+    task::Slot,
+    view::{ClusterView, NodeStatus},
+    volume::{saved_volumes, zone_of_key},
+};
+
+use crate::{Shared, snapshots::keys, wire::Request};
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// Whether a neighbour may ask for this even if it is a worker.
+pub(crate) fn allows(view: &ClusterView, from: NodeId, request: &Request) -> bool {
+    let is_of_zone = |repository: &str| {
+        keys::keys(view).any(|(id, key)| {
+            repository.split('/').next() == Some(&id)
+                && zone_of_key(&key.spec) == Some(view.zone_of(from))
+        })
+    };
+    let is_senders = |name: &str| {
+        let slots = view
+            .homes
+            .iter()
+            .filter(|(_, node)| **node == from)
+            .filter_map(|((service, slot), _)| Some((&view.services.get(service)?.spec, *slot)));
+        let mut others = view
+            .services
+            .values()
+            .filter(|one| !one.spec.is_per_zone())
+            .flat_map(|one| saved_volumes(&one.spec, Slot::Number(1), ""));
+        slots
+            .filter(|(spec, _)| spec.is_per_zone())
+            .flat_map(|(spec, slot)| saved_volumes(spec, slot, ""))
+            .any(|one| one.volume.name == name)
+            && others.all(|one| one.volume.name != name)
+    };
+    let is_per_zone = |id| {
+        view.services
+            .get(id)
+            .is_some_and(|one| one.spec.is_per_zone())
+    };
+    view.nodes.contains_key(&from)
+        && !view.is_distant(from)
+        && match request {
+            Request::Rest {
+                folder: Folder::Copies(repository),
+                ..
+            }
+            | Request::Kept { repository }
+            | Request::Tidy { repository, .. }
+            | Request::Damaged { repository }
+            | Request::Repaired { repository, .. } => is_of_zone(repository),
+            Request::Offer { volumes, services } => {
+                !volumes.is_empty()
+                    && volumes.iter().all(|one| is_senders(&one.volume.name))
+                    && services.iter().all(is_per_zone)
+            }
+            Request::Place { volumes } => {
+                !volumes.is_empty() && volumes.iter().all(|one| is_senders(&one.volume.name))
+            }
+            Request::Write { volume } => is_senders(volume),
+            _ => false,
+        }
+}
+
+/// A zone that needs a key, if it is this node's turn to create one.
+fn zone_without_key(view: &ClusterView) -> Option<&str> {
+    let services = BTreeSet::from_iter(
+        view.services
+            .values()
+            .filter(|one| one.spec.is_per_zone() && one.spec.copies().is_some())
+            .map(|one| one.id),
+    );
+    let first = view
+        .nodes
+        .values()
+        .find(|node| !node.is_demoted && node.status == NodeStatus::Ready)?;
+    let tasks = view.tasks.values().filter(|task| {
+        first.id == view.this_node && task.node_is_alive && services.contains(&task.report.service)
+    });
+    tasks
+        .map(|task| view.zone_of(task.node))
+        .find(|zone| keys::first_of(view, Some(zone)).is_none())
+}
+
+/// Creates the keys of zones, because workers can't.
+pub(crate) async fn create_keys(shared: &Shared) {
+    let mut views = shared.view.clone();
+    while let Ok(view) = views
+        .wait_for(|view| zone_without_key(view).is_some())
+        .await
+        .map(|view| view.clone())
+    {
+        if let Err(failure) = shared.create_key(zone_without_key(&view)).await {
+            tracing::warn!(error = %failure.reason, "a zone gets no key for its copies");
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Whose leases a chain of voters grants: those of the cluster, or those of one zone.
+
+use shoal_membership::{NodeId, ServiceId};
+
+use crate::{
+    lease::VoterId,
+    peer::knowledge::{Desired, Knowledge, desired::zones::is_zoned},
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    Cluster,
+    Zone(String),
+}
+
+impl Scope {
+    pub(super) fn zone(&self) -> Option<&str> {
+        match self {
+            Self::Cluster => None,
+            Self::Zone(name) => Some(name),
+        }
+    }
+
+    pub(super) fn has(&self, lease: &ServiceId) -> bool {
+        is_zoned(*lease) == self.zone().is_some()
+    }
+
+    /// Whether a node may vote and replace voters. Workers may in their own zone.
+    pub(super) fn trusts(&self, desired: &Desired, node: &NodeId) -> bool {
+        match self {
+            Self::Cluster => !desired.registry.trust().is_demoted(node),
+            Self::Zone(name) => desired.catalog.zone_of(node) == name,
+        }
+    }
+
+    /// The nodes from which voters are chosen. The cluster's are in its centre, which all zones can dial.
+    pub(super) fn candidates(&self, desired: &Desired) -> Vec<NodeId> {
+        let nodes = desired
+            .catalog
+            .nodes_in(self.zone().unwrap_or(desired.catalog.centre()));
+        let trusted = Vec::from_iter(
+            nodes
+                .iter()
+                .copied()
+                .filter(|node| self.trusts(desired, node)),
+        );
+        if trusted.is_empty() && *self == Self::Cluster {
+            desired.promoted().collect()
+        } else {
+            trusted
+        }
+    }
+
+    /// The name of a node as a voter, as it last reported it.
+    pub(super) fn voter_id(&self, known: &Knowledge, node: &NodeId) -> Option<VoterId> {
+        let Self::Zone(name) = self else {
+            return known.voter_id(node);
+        };
+        let report = known
+            .nodes
+            .observed
+            .zone_report(node)
+            .filter(|report| report.zone == *name && report.voter != 0)?;
+        Some(VoterId {
+            node: *node,
+            store: report.voter,
+        })
+    }
+}

@@ -1,0 +1,120 @@
+//! Checks the orders that concern zones.
+
+use shoal_membership::{NodeId, ServiceId};
+
+use super::{draft::Draft, features, token};
+use crate::{
+    order::{Order, OrderError},
+    payload::VolumeHome,
+    peer::knowledge::{
+        Desired, Knowledge,
+        desired::{
+            catalog::slot_of_name,
+            zones::{ZoneData, with_zone},
+        },
+    },
+    registry::kind,
+    spec::{Mount, NodeSpec, ServiceSpec, zone},
+};
+
+fn check_name(desired: &Desired, name: &str) -> Result<(), OrderError> {
+    zone::parse(name).map_err(|error| OrderError::Zone(error.to_string()))?;
+    features::require(desired, zone::LEVEL, "a zone")
+}
+
+pub(super) fn draft_token(
+    known: &Knowledge,
+    zone: &str,
+    order: Order,
+) -> Result<Draft, OrderError> {
+    let Order::AddToken(id, record) = order else {
+        return Err(OrderError::Zone("only a join token has a zone".into()));
+    };
+    check_name(&known.desired, zone)?;
+    let mut draft = token::draft_token(&known.desired, &known.clock, id, record)?;
+    for (_, payload) in &mut draft.writes {
+        *payload = payload
+            .as_deref()
+            .and_then(|payload| with_zone(payload, zone));
+    }
+    Ok(draft)
+}
+
+/// A node can't leave a zone while it has data of the zone: no node could run the data's slot.
+pub(super) fn check_node(
+    desired: &Desired,
+    node: NodeId,
+    before: &NodeSpec,
+    spec: &NodeSpec,
+) -> Result<(), OrderError> {
+    if let Some(name) = spec
+        .labels
+        .get(zone::LABEL)
+        .filter(|name| before.labels.get(zone::LABEL) != Some(name))
+    {
+        check_name(desired, name)?;
+    }
+    let old = before.zone();
+    if old == spec.zone() || desired.catalog.nodes_in(old).len() <= 1 {
+        return Ok(());
+    }
+    let data = ZoneData::read(&desired.registry, old);
+    for slot in data.keys().filter_map(|key| slot_of_name(&key.name)) {
+        let homes = data
+            .payloads(|key| key.kind == kind::VOLUME_HOME && slot_of_name(&key.name) == Some(slot));
+        if let Some(home) = homes
+            .into_iter()
+            .max_by_key(VolumeHome::generation)
+            .map(VolumeHome::after_move)
+            && home.node == node.to_string()
+            && desired
+                .catalog
+                .service_named(&home.service)
+                .is_some_and(|service| service.record.data_id() == slot.0)
+        {
+            return Err(OrderError::Zone(format!(
+                "{} has the data of {}.{} in zone {old}: drain the node first",
+                desired.name_for_people(&node),
+                crate::view::harmless(&home.service),
+                slot.1
+            )));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn check_service(
+    desired: &Desired,
+    spec: &ServiceSpec,
+    own: Option<ServiceId>,
+) -> Result<(), OrderError> {
+    if spec.is_per_zone() {
+        features::require(desired, zone::LEVEL, ServiceSpec::PER_LABEL)?;
+    }
+    let before = own
+        .and_then(|id| desired.catalog.services().get(&id))
+        .map(|service| &*service.spec);
+    let has_state = |spec: &ServiceSpec| {
+        spec.needs_lease() || spec.container().mounts.iter().any(Mount::is_local_data)
+    };
+    if before.is_some_and(|before| {
+        before.is_per_zone() != spec.is_per_zone() && (has_state(before) || has_state(spec))
+    }) {
+        return Err(OrderError::Zone(
+            "shoal.per can't change for a singleton or a service with data: create a new service"
+                .into(),
+        ));
+    }
+    let is_new =
+        |name: &&str| before.is_none_or(|before| before.first_zones().all(|other| other != *name));
+    match spec
+        .first_zones()
+        .filter(is_new)
+        .find(|name| desired.catalog.nodes_in(name).is_empty())
+    {
+        Some(name) => Err(OrderError::Zone(format!(
+            "shoal.first_zones names zone {name}, which has no node: see shoal zone ls"
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,145 @@
+//! What users see of zones.
+
+use super::super::{knowledge::Knowledge, planning::zones};
+use crate::{
+    spec::zone,
+    view::{ClusterView, ServiceInZone, ZoneView, harmless},
+};
+
+const NAMED_MAX: usize = 10;
+
+pub(in crate::peer) fn all(known: &Knowledge) -> Vec<ZoneView> {
+    let (me, catalog, nodes) = (known.me(), &known.desired.catalog, &known.nodes);
+    let services = Vec::from_iter(
+        catalog
+            .services()
+            .values()
+            .filter(|one| !one.spec.mode.is_job())
+            .map(|one| (one, zones::seen(known, one))),
+    );
+    catalog
+        .zones()
+        .iter()
+        .map(|(name, members)| {
+            let alive = members
+                .iter()
+                .filter(|node| **node == me || nodes.presence.is_alive(node));
+            let lost_at = members
+                .iter()
+                .filter(|node| nodes.presence.was_heard(node))
+                .filter_map(|node| nodes.presence.unreachable_since(node))
+                .max();
+            let bytes = members.iter().filter_map(|node| {
+                if *node == me {
+                    Some(nodes.uplinks.bytes)
+                } else {
+                    Some(nodes.observed.zone_report(node)?.uplink_bytes)
+                }
+            });
+            let pending = alive
+                .clone()
+                .filter_map(|node| nodes.observed.zone_report(node))
+                .flat_map(|report| &report.pending);
+            let services = services.iter().filter_map(|(service, all)| {
+                let seen = all
+                    .get(name.as_str())
+                    .filter(|seen| seen.wanted + seen.running + seen.outdated > 0)?;
+                Some(ServiceInZone {
+                    name: service.spec.name.clone(),
+                    running: seen.running,
+                    wanted: seen.wanted,
+                    is_behind: seen.is_behind()
+                        || !seen.failed.is_empty() && seen.running < seen.wanted,
+                    pending: pending
+                        .clone()
+                        .find(|one| one.service == service.record.id)
+                        .map(|one| harmless(&one.reason))
+                        .unwrap_or_default(),
+                })
+            });
+            ZoneView {
+                name: name.clone(),
+                nodes: members.len(),
+                is_split: nodes.uplinks.split.contains(name),
+                silent_for: lost_at
+                    .filter(|_| !nodes.reaches_zone(&known.desired, name))
+                    .map(|at| known.clock.now.monotonic.saturating_sub(at)),
+                uplink_bytes: bytes.fold(0, u64::saturating_add),
+                services: services.collect(),
+                alive: alive.count(),
+            }
+        })
+        .collect()
+}
+
+fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+    let names = Vec::from_iter(names);
+    match names.len() {
+        0 => None,
+        1..=NAMED_MAX => Some(names.join(", ")),
+        all => Some(format!(
+            "{} and {} more",
+            names[..NAMED_MAX].join(", "),
+            all - NAMED_MAX
+        )),
+    }
+}
+
+pub(super) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
+    let catalog = &known.desired.catalog;
+    if let Some(name) = known.config.labels.get(zone::LABEL) {
+        let older = view
+            .nodes
+            .values()
+            .filter(|node| node.facts.lacks_level(zone::LEVEL))
+            .map(|node| node.hostname.as_str());
+        view.warnings.extend(listed(older).map(|older| {
+            format!("this node enters zone {name} when all nodes support zones: upgrade {older}")
+        }));
+    }
+    if !catalog.uses_zones() {
+        return;
+    }
+    let offline = catalog
+        .zones()
+        .keys()
+        .map(String::as_str)
+        .filter(|zone| !known.nodes.reaches_zone(&known.desired, zone));
+    view.warnings.extend(
+        listed(offline).map(|zones| format!("these zones are offline: {zones}. See shoal zone ls")),
+    );
+    view.warnings.extend(known.nodes.uplinks.split.iter().map(|zone| format!("some nodes of zone {zone} can't reach each other, so its tasks may run twice. If a node stands elsewhere: shoal node update --zone")));
+    for (service, shown) in catalog.services().values().zip(view.services.values_mut()) {
+        if !service.spec.is_per_zone() && service.unfinished().is_none() {
+            continue;
+        }
+        let all = zones::seen(known, service);
+        if service.spec.is_per_zone() {
+            shown.desired_tasks = all.values().map(|seen| seen.wanted).sum();
+            // A worker needs the images and networks before a neighbour fails.
+            for node in view
+                .nodes
+                .values_mut()
+                .filter(|node| node.is_demoted && zones::suits(known, shown.id, &node.id))
+            {
+                node.placed.insert(shown.id);
+            }
+        }
+        let Some(update) = shown
+            .update
+            .as_mut()
+            .filter(|update| !update.stage.is_over())
+        else {
+            continue;
+        };
+        for (is_reachable, word) in [(true, "behind"), (false, "offline")] {
+            let behind = all
+                .iter()
+                .filter(|(_, seen)| seen.is_behind() && seen.is_reachable == is_reachable)
+                .map(|(zone, _)| *zone);
+            update
+                .message
+                .extend(listed(behind).map(|zones| format!("; zones {word}: {zones}")));
+        }
+    }
+}

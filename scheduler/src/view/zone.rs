@@ -1,0 +1,84 @@
+//! A zone, as this node sees it.
+
+use std::time::Duration;
+
+use shoal_membership::NodeId;
+
+use super::ClusterView;
+use super::NodeStatus;
+use crate::spec::zone;
+
+/// A zone, as this node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ZoneView {
+    /// Its name.
+    pub name: String,
+    /// The number of its nodes.
+    pub nodes: usize,
+    /// How many of them are known to be alive. 0: the zone is unreachable.
+    pub alive: usize,
+    /// Whether two of its living nodes can't reach each other.
+    pub is_split: bool,
+    /// For how long it has been unreachable. `None`: it is reachable, or has not been since this agent started.
+    pub silent_for: Option<Duration>,
+    /// The bytes that its agents have exchanged with other zones since they started, as they last reported.
+    pub uplink_bytes: u64,
+    /// The services that it runs or should run.
+    pub services: Vec<ServiceInZone>,
+}
+
+/// The state of a service in one zone. For an unreachable zone, it is the last known one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServiceInZone {
+    /// The name of the service.
+    pub name: String,
+    /// The number of running tasks.
+    pub running: u64,
+    /// The number of tasks that the zone should run. 0 unless the service runs in each zone.
+    pub wanted: u64,
+    /// Whether tasks have an earlier spec, or are missing.
+    pub is_behind: bool,
+    /// Why no node of the zone can run a task. Empty if one can.
+    pub pending: String,
+}
+
+impl ClusterView {
+    /// The zone of a node.
+    #[must_use]
+    pub fn zone_of(&self, node: NodeId) -> &str {
+        self.nodes
+            .get(&node)
+            .map_or(zone::DEFAULT, |node| node.spec.zone())
+    }
+
+    /// Whether a node is in another zone than this one.
+    #[must_use]
+    pub fn is_distant(&self, node: NodeId) -> bool {
+        self.zone_of(node) != self.zone_of(self.this_node)
+    }
+
+    /// Whether a node has a zone, or a service runs in each zone.
+    #[must_use]
+    pub fn uses_zones(&self) -> bool {
+        self.nodes
+            .values()
+            .any(|node| node.spec.zone() != zone::DEFAULT)
+            || self
+                .services
+                .values()
+                .any(|service| service.spec.is_per_zone())
+    }
+
+    /// Whether a node is in another zone, of which no node can be reached.
+    #[must_use]
+    pub fn is_offline(&self, node: NodeId) -> bool {
+        let zone = self.zone_of(node);
+        self.is_distant(node)
+            && !self
+                .nodes
+                .values()
+                .any(|one| one.status == NodeStatus::Ready && one.spec.zone() == zone)
+    }
+}

@@ -1,0 +1,200 @@
+//! Secrets, leases and copies in a shop of workers that is cut off.
+
+use rand::{RngExt, SeedableRng};
+use shoal_scheduler::{
+    order::NewFile,
+    spec::{Availability, FileKind, FileSpec},
+    task::FileId,
+};
+
+use super::*;
+
+const DECADES: Duration = Duration::from_secs(50 * 365 * 86_400);
+
+fn workers_with(spec: &Value, seed: u64) -> World {
+    let mut world = fleet(2, seed);
+    world
+        .machines
+        .iter_mut()
+        .for_each(|machine| machine.clock.ahead = DECADES);
+    demote_all(&mut world);
+    let secret = NewFile {
+        kind: FileKind::Secret,
+        id: FileId(7),
+        spec: FileSpec {
+            name: "pin".into(),
+            ..FileSpec::default()
+        },
+        contents: vec![1].into(),
+        digest: String::new(),
+        sealed: vec![(world.machines[0].id(), vec![1])],
+    };
+    order(&mut world, Order::CreateFile(Box::new(secret))).unwrap();
+    deploy(&mut world, spec).unwrap();
+    world.run_for(MINUTE * 2);
+    assert_eq!(tills(&world, 1).len(), 1, "seed {seed}");
+    world
+}
+
+/// The boxes have no batteries, so their clocks are decades behind afterwards.
+fn reboot_cut_off(world: &mut World) {
+    cut(world, 1);
+    for machine in boxes(1) {
+        world.cut_power(machine);
+        world.machines[machine].clock.ahead = Duration::ZERO;
+    }
+    world.run_for(MINUTE);
+    for machine in boxes(1) {
+        world.boot(machine);
+    }
+    world.run_for(MINUTE);
+}
+
+fn with_copies() -> Value {
+    let (mut spec, labels) = (
+        till(),
+        json!({"shoal.copies": "1", "shoal.every": "10s", "shoal.restore_after": "20s"}),
+    );
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([{"Type": "volume", "Source": "data", "Target": "/data", "VolumeOptions": {"Labels": labels}}]);
+    spec
+}
+
+#[test]
+fn a_neighbour_has_the_secret_at_once_and_a_lying_worker_never() {
+    for seed in 0..2 {
+        let mut spec = till();
+        spec["TaskTemplate"]["ContainerSpec"]["Secrets"] =
+            json!([{"SecretID": FileId(7).to_string(), "SecretName": "pin"}]);
+        spec["TaskTemplate"]["Placement"]["Constraints"] =
+            json!(["node.labels.shoal.zone==shop-1"]);
+        let mut world = workers_with(&spec, seed);
+        change_node(&mut world, 4, |spec| spec.labels.clear()).unwrap();
+        world.run_for(MINUTE);
+        world.machines[4].labels = world.machines[1].labels.clone();
+        world.kill_agent(4);
+        world.boot(4);
+        reboot_cut_off(&mut world);
+        assert_eq!(
+            view(&mut world, 0).secrets[&FileId(7)].readers,
+            [0, 1, 2, 3]
+                .map(|machine| world.machines[machine].id())
+                .into()
+        );
+        for _ in 0..2 {
+            world.cut_power(tills(&world, 1)[0].0);
+            assert!(
+                world.run_until(SECOND * 4, |world| tills(world, 1).len() == 1),
+                "seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_singleton_never_runs_twice_in_its_shop_and_its_lease_numbers_grow() {
+    for seed in 0..setting("SHOAL_SEEDS", 3) {
+        let (mut spec, mut rng, mut last) =
+            (till(), rand_xoshiro::SplitMix64::seed_from_u64(seed), 0);
+        spec["Labels"]["shoal.singleton"] = "true".into();
+        let mut world = workers_with(&spec, seed);
+        reboot_cut_off(&mut world);
+        for _ in 0..6 {
+            let (holder, task) = tills(&world, 1)[0];
+            let lease = world.machines[holder].tasks[&task].report.lease;
+            assert!(std::mem::replace(&mut last, lease) < lease, "seed {seed}");
+            match rng.random_range(0..3) {
+                0 => {
+                    world.cut_power(holder);
+                }
+                1 => world.kill_agent(holder),
+                _ => world.links.partition(&[holder], &boxes(1)),
+            }
+            for _ in 0..2 {
+                assert!(
+                    !world.run_until(SECOND * rng.random_range(30..90), |world| tills(world, 1)
+                        .len()
+                        > 1),
+                    "seed {seed}"
+                );
+                assert!(
+                    world.run_until(SECOND * 15, |world| tills(world, 1).len() == 1),
+                    "seed {seed}"
+                );
+                world.links.mend();
+                if rng.random() {
+                    cut(&mut world, 1);
+                }
+                if !world.machines[holder].has_agent() {
+                    world.boot(holder);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_zone_gets_new_voters_only_after_a_user_has_removed_the_lost_ones() {
+    let mut spec = till();
+    spec["Labels"]["shoal.singleton"] = "true".into();
+    let mut world = workers_with(&spec, 1);
+    world.cut_power(1);
+    world.cut_power(2);
+    world.run_for(MINUTE * 5);
+    assert_eq!(tills(&world, 1), []);
+    for node in [1, 2].map(|machine| world.machines[machine].id()) {
+        order(&mut world, Order::RemoveNode { node, force: true }).unwrap();
+    }
+    assert!(world.run_until(MINUTE * 2, |world| tills(world, 1).len() == 1));
+}
+
+#[test]
+fn a_copy_stays_in_the_shop_and_is_restored_there() {
+    for seed in 0..2 {
+        let mut world = workers_with(&with_copies(), seed);
+        reboot_cut_off(&mut world);
+        let (home, other) = (tills(&world, 1)[0].0, tills(&world, 2));
+        let written = world.machines[home].contents["data"].writes.clone();
+        assert!(world.machines[0].snapshots.is_empty());
+        world.cut_power(home);
+        world.run_for(MINUTE * 2);
+        let new = tills(&world, 1);
+        assert!(
+            world.machines[new[0].0].contents["data"]
+                .writes
+                .starts_with(&written),
+            "seed {seed}"
+        );
+        world.boot(home);
+        world.links.mend();
+        world.run_for(MINUTE * 3);
+        assert_eq!(
+            (tills(&world, 1), tills(&world, 2)),
+            (new, other),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn data_leaves_a_drained_box_and_serves_a_new_service_of_the_same_name() {
+    let mut world = workers_with(&with_copies(), 1);
+    let (home, first) = tills(&world, 1)[0];
+    assert!(
+        move_to(&mut world, home, "shop-2")
+            .unwrap_err()
+            .contains("drain the node first")
+    );
+    change_node(&mut world, home, |spec| {
+        spec.availability = Availability::Drain
+    })
+    .unwrap();
+    world.run_for(MINUTE * 2);
+    move_to(&mut world, home, "store").unwrap();
+    let service = *view(&mut world, 0).services.keys().next().unwrap();
+    order(&mut world, Order::RemoveService { service }).unwrap();
+    world.run_for(MINUTE);
+    deploy(&mut world, &with_copies()).unwrap();
+    world.run_for(MINUTE);
+    let new = tills(&world, 1)[0].0;
+    assert!(new != home && world.machines[new].contents["data"].writes.contains(&first));
+}

@@ -1,0 +1,61 @@
+//! Traffic and false deaths, measured with plans.
+
+use std::collections::BTreeMap;
+
+use super::*;
+
+/// One gigabyte in a month, in bytes per second.
+const GB_A_MONTH: f64 = 1e9 / (30.0 * 86_400.0);
+const IDLE: &str = "warm_up = '5 min'\nduration = '10 min'";
+
+fn measured(plan: &str) -> BTreeMap<String, f64> {
+    let text = format!("title = ''\nmeasure = ['stability', 'availability', 'traffic']\n{plan}");
+    experiment::run(&PlanText::parse(&text).unwrap().1, 1)
+        .unwrap()
+        .measures
+        .into_iter()
+        .collect()
+}
+
+#[test]
+fn idle_uplinks_are_cheap_and_nobody_looks_dead() {
+    for nat in ["cone", "symmetric"] {
+        for (shops, untold, gigabytes) in [(12, false, 0.2), (3, true, 3.0)] {
+            let got = measured(&format!(
+                "{IDLE}\n{}",
+                layout(shops, &format!("nat = '{nat}'\nuntold = {untold}"))
+            ));
+            assert!(
+                (1.0..gigabytes * GB_A_MONTH).contains(&got["uplink_bytes_per_node_and_s"])
+                    && got["false_positives"] == 0.0,
+                "{nat} {shops}: {got:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_deaf_box_gets_nobody_declared_dead() {
+    let got = measured(
+        "duration = '160 s'\ncluster.nodes = 37\nfaults = [{ kind = 'deaf', machines = [5], at = '20 s', lasts = '20 s', every = '40 s', repeat = 2 }]",
+    );
+    assert_eq!(got["false_positives"], 0.0);
+}
+
+#[test]
+fn slow_links_cost_no_more_than_a_lan() {
+    let [lan, slow] = ["", "links = { latency = '40..150 ms', loss = '2 %' }"].map(|links| {
+        measured(&format!(
+            "warm_up = '30 s'\nduration = '2 min'\ncluster.nodes = 37\n{links}"
+        ))["wire_bytes_per_node_and_s"]
+    });
+    assert!(slow < lan, "{slow} {lan}");
+}
+
+#[test]
+fn a_plan_has_labels_constraints_updates_and_faults_of_zones() {
+    let got = measured(&format!("duration = '5 min'
+        services = [{{ name = 'till', replicas = 1, labels = {{ 'shoal.per' = 'zone' }}, constraints = ['node.labels.kind==shop'], updates = [{{ at = '2 min' }}] }}]
+        faults = [{{ kind = 'partition', zone = 'shop-2', at = '1 min' }}]\n{}", layout(3, "labels.kind = 'shop'")));
+    assert_eq!((got["tasks_started"], got["copies_max"]), (5.0, 1.0));
+}

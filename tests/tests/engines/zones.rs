@@ -1,0 +1,173 @@
+//! Follows the page about fleets, and then cuts uplinks and power. Shop 1 has the machines 2 to 4, and shop 2 only machine 5.
+
+use std::time::Duration;
+
+use shoal_tests::{Lab, Said, within};
+
+const PAGE: &str = include_str!("../../../docs/src/zones.md");
+const IMAGE_BYTES: u64 = 4 << 20;
+const ASK: &str = "timeout 3 busybox wget -qO- 127.0.0.1:8080";
+
+fn on(lab: &Lab, machine: usize, script: &str) -> Said {
+    lab.run(&[
+        "run",
+        &machine.to_string(),
+        "sh",
+        "-ec",
+        &format!("cd /srv; DOCKER_HOST=$ENGINE\n{script}"),
+    ])
+}
+
+fn soon(lab: &Lab, machine: usize, script: &str, expected: &str) {
+    within(Duration::from_secs(240), script, || {
+        let said = on(lab, machine, script);
+        (said.out.trim() == expected)
+            .then_some(())
+            .ok_or(format!("m{machine}: {said:?}"))
+    });
+}
+
+fn follow_page(lab: &Lab) {
+    let mut token = String::new();
+    for (language, text) in PAGE
+        .split("```")
+        .skip(1)
+        .step_by(2)
+        .filter_map(|block| block.split_once('\n'))
+    {
+        let machines = match text.lines().next().unwrap() {
+            _ if language == "yaml" => {
+                on(
+                    lab,
+                    1,
+                    &format!(
+                        "cp {:?} .",
+                        lab.file("shop.yml", &text.replace("busybox", "till:1"))
+                    ),
+                )
+                .ok();
+                continue;
+            }
+            "# on the head office" => 1..=1,
+            "# on each box of shop-1" => 2..=4,
+            "# on each box of shop-2" => 5..=5,
+            other => panic!("{other}"),
+        };
+        let script = text.replace("TOKEN", &token).replace("sudo ", "");
+        for machine in machines {
+            on(lab, machine, &script).ok().clone_into(&mut token);
+        }
+    }
+}
+
+#[test]
+fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
+    let Some(lab) = &Lab::shops(5, "symmetric", true) else {
+        return;
+    };
+    let start = |machine: usize| lab.run(&["agent", &machine.to_string()]).ok().to_owned();
+    (1..=5).for_each(|machine| drop(start(machine)));
+    on(lab, 1, &format!("printf 'FROM shoal-lab:1\\nRUN head -c {IMAGE_BYTES} /dev/urandom >/noise' | docker build -t till:1 -")).ok();
+    follow_page(lab);
+    for (machine, zone) in [(2, "shop-1"), (3, "shop-1"), (4, "shop-1"), (5, "shop-2")] {
+        soon(
+            lab,
+            machine,
+            &format!("for _ in 1 2 3 4; do {ASK}; done | uniq"),
+            zone,
+        );
+        soon(lab, machine, "docker images -q till | uniq | wc -l", "1");
+    }
+    assert_eq!(
+        lab.run(&["uplink", "1", "bytes"])
+            .ok()
+            .parse::<u64>()
+            .unwrap()
+            / IMAGE_BYTES,
+        1
+    );
+    on(lab, 1, "shoal service create --name db --label shoal.per=zone --constraint node.labels.shoal.zone==shop-1 --stop-signal KILL --mount \
+        source=db,target=/db,volume-label=shoal.copies=1,volume-label=shoal.every=10s,volume-label=shoal.restore_after=20s \
+        -p 8081:80 till:1 sh -c 'test -e /db/index.html || hostname >/db/index.html; echo ready; httpd -f -h /db'").ok();
+    soon(lab, 1, "shoal service logs --raw db | uniq", "ready");
+    let data = on(lab, 2, &ASK.replace("8080", "8081")).ok().to_owned();
+    let home = (2..=4)
+        .find(|machine| !on(lab, *machine, "docker ps -qf name=db").ok().is_empty())
+        .unwrap();
+    let others = Vec::from_iter((2..=4).filter(|machine| *machine != home));
+    soon(
+        lab,
+        others[0],
+        "shoal volume ls --format '{{.Copies}}' | grep -c 'm[234]'",
+        "1",
+    );
+
+    // The head office sees the shop's data, and does not take it for garbage.
+    assert_eq!(
+        on(lab, 1, "shoal volume ls --format '{{.State}}'").ok(),
+        "in use"
+    );
+    for (command, refusal) in [
+        ("volume rm db", "in another zone"),
+        (
+            "snapshot rm $(shoal snapshot ls -q | head -1)",
+            "belongs to zone shop-1",
+        ),
+    ] {
+        let said = on(lab, 1, &format!("! shoal {command} 2>&1"));
+        assert!(said.ok().contains(refusal), "{said:?}");
+    }
+
+    // The first request from one shop to another does not wait for a dial that can't succeed.
+    on(lab, 1, "shoal service create --name far --constraint node.labels.shoal.zone==shop-2 -p 8082:80 till:1 sh -c 'echo far >/index.html; httpd -f'").ok();
+    soon(
+        lab,
+        2,
+        "shoal service ls -f name=far --format '{{.Replicas}}'",
+        "1/1",
+    );
+    assert_eq!(on(lab, 2, &ASK.replace("8080", "8082")).ok(), "far");
+
+    for shop in ["1", "2"] {
+        lab.run(&["uplink", shop, "down"]).ok();
+    }
+    for machine in ["2", "3", "4"] {
+        lab.run(&["kill", machine]).ok();
+    }
+    for machine in &others {
+        for action in ["mend", "boot"] {
+            lab.run(&[action, &machine.to_string()]).ok();
+        }
+        start(*machine);
+    }
+    soon(lab, others[0], ASK, "shop-1");
+    soon(lab, others[0], &ASK.replace("8080", "8081"), &data);
+
+    lab.run(&["uplink", "1", "up"]).ok();
+    soon(
+        lab,
+        1,
+        "shoal zone ls --format '{{.State}}' | xargs",
+        "online degraded offline",
+    );
+    for command in ["update --env-add PRICES=3", "ps"] {
+        let said = on(lab, 1, &format!("shoal service {command} shop_till 2>&1"));
+        assert!(
+            said.ok().contains("zone shop-2 is offline and behind"),
+            "{said:?}"
+        );
+    }
+    assert_eq!(
+        on(
+            lab,
+            1,
+            "shoal service ps -f node=m5 --format '{{.DesiredState}}' shop_till"
+        )
+        .ok(),
+        "Running"
+    );
+    let state = "shoal service inspect -f '{{.UpdateStatus.State}}' shop_till";
+    assert_eq!(on(lab, 1, state).ok(), "updating");
+    lab.run(&["uplink", "2", "up"]).ok();
+    soon(lab, 1, state, "completed");
+}
