@@ -195,14 +195,20 @@ async fn the_parent_process_is_small_and_no_child_of_the_agent() {
     let stat = std::fs::read_to_string(format!("/proc/{parent}/stat")).unwrap();
     let grandparent = stat.rsplit_once(')').unwrap().1.split_whitespace().nth(1);
     assert_ne!(grandparent.unwrap(), std::process::id().to_string());
-    let status = std::fs::read_to_string(format!("/proc/{parent}/status")).unwrap();
-    let own = status.lines().find(|line| line.starts_with("RssAnon:"));
-    let kibibytes: u64 = own
-        .and_then(|line| line.split_whitespace().nth(1))
+    // Heap and stacks. The relocations in mapped files are left out: in a debug build they take megabytes.
+    let (mut is_file, mut kibibytes) = (false, 0);
+    for line in std::fs::read_to_string(format!("/proc/{parent}/smaps"))
         .unwrap()
-        .parse()
-        .unwrap();
-    println!("{status}");
-    // In a debug build, most of this memory holds relocations. Their number grows with the program.
-    assert!(kibibytes <= 4_096, "{kibibytes} KiB of memory of its own");
+        .lines()
+    {
+        match Vec::from_iter(line.split_whitespace())[..] {
+            ["Anonymous:", size, _] if !is_file => kibibytes += size.parse::<u64>().unwrap(),
+            [range, _, _, _, inode, ..] if range.contains('-') => is_file = inode != "0",
+            _ => {}
+        }
+    }
+    assert!(
+        (1..=1_024).contains(&kibibytes),
+        "{kibibytes} KiB of memory of its own"
+    );
 }
