@@ -7,7 +7,8 @@ use crate::NodeId;
 /// An answer may come after this many further probes.
 const OPEN_MAX: usize = 4;
 const SAMPLES_MAX: usize = 16;
-/// So many of the slowest samples don't count: their members may have been busy for a moment.
+/// A machine that is busy for a moment must not look like a slow link. So each sample counts like the quickest one of its
+/// member, and so many of the slowest don't count.
 const OUTLIERS: usize = 2;
 const PERCENT_MAX: u32 = 1_000;
 
@@ -15,7 +16,7 @@ const PERCENT_MAX: u32 = 1_000;
 pub(crate) struct RoundTrips {
     open: VecDeque<(NodeId, Duration)>,
     /// For each recent probe, by how many percent twice its round trip has exceeded the configured timeout.
-    excesses: [u32; SAMPLES_MAX],
+    excesses: VecDeque<(NodeId, u32)>,
     excess: u32,
 }
 
@@ -32,14 +33,23 @@ impl RoundTrips {
             return;
         };
         let percent = now.saturating_sub(sent_at).as_micros() * 200 / timeout.as_micros().max(1);
-        self.excesses.rotate_right(1);
-        self.excesses[0] = u32::try_from(percent)
+        let excess = u32::try_from(percent)
             .unwrap_or(u32::MAX)
             .clamp(100, PERCENT_MAX)
             - 100;
-        let mut sorted = self.excesses;
+        self.excesses.truncate(SAMPLES_MAX - 1);
+        self.excesses.push_front((target, excess));
+        let quickest = |member: NodeId| {
+            self.excesses
+                .iter()
+                .filter(|(other, _)| *other == member)
+                .map(|(_, excess)| *excess)
+                .min()
+        };
+        let slow = self.excesses.iter().filter(|(_, excess)| *excess > 0);
+        let mut sorted = Vec::from_iter(slow.filter_map(|(member, _)| quickest(*member)));
         sorted.sort_unstable();
-        self.excess = sorted[SAMPLES_MAX - 1 - OUTLIERS];
+        self.excess = sorted.into_iter().nth_back(OUTLIERS).unwrap_or(0);
     }
 
     pub(crate) const fn are_slow(&self) -> bool {
@@ -56,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_follow_slow_links_and_return_but_ignore_two_late_answers() {
+    fn times_follow_slow_links_but_not_a_busy_moment() {
         let (mut trips, node, timeout) = (
             RoundTrips::default(),
             NodeId::from_bytes([1; 16]),
@@ -73,10 +83,11 @@ mod tests {
             [
                 after(2, 5_000),
                 after(1, 300),
-                after(1, 5_000),
-                after(16, 2)
+                after(16, 5_000),
+                after(1, 2),
+                after(10, 5_000)
             ],
-            [200, 600, 2_000, 200]
+            [200, 600, 2_000, 200, 200]
         );
     }
 }
