@@ -139,7 +139,7 @@ fn member_down(known: &mut Knowledge, out: &mut Outbox, sync: &mut Sync, node: N
         known.nodes.membership.forget(node);
     }
     known.note_lost(node);
-    known.nodes.presence.down(node, known.clock.now.monotonic);
+    known.nodes.note_down(&known.clock, node);
     report_presence(known, out, sync, node, false);
 }
 

@@ -103,6 +103,14 @@ impl Nodes {
             .status(id, self.phase_of(clock, id), clock.now.monotonic)
     }
 
+    /// Notes that SWIM has reported a node as down.
+    pub(crate) fn note_down(&mut self, clock: &Clock, id: NodeId) {
+        if self.phase_of(clock, &id) == Phase::Away {
+            self.presence.await_return(id);
+        }
+        self.presence.down(id, clock.now.monotonic);
+    }
+
     /// Whether a node that is down has left the cluster for good, as it said in its last report.
     pub(crate) fn has_left(&self, clock: &Clock, id: &NodeId) -> bool {
         self.status_of(clock, id) == NodeStatus::Down
@@ -242,5 +250,27 @@ mod tests {
         );
         known.nodes.presence.down(other, Duration::ZERO);
         assert!(known.nodes.has_left(&known.clock, &other));
+    }
+
+    #[test]
+    fn a_node_stays_away_if_the_report_of_its_return_overtakes_swim() {
+        for (before, expected) in [
+            (Phase::Away, NodeStatus::Away),
+            (Phase::Here, NodeStatus::Down),
+        ] {
+            let (mut known, _) = knowledge(1, &[1, 2], at(0, 0));
+            let (other, cluster) = (meet(&mut known, 2), known.desired.registry.cluster());
+            let report = |phase, incarnation| {
+                let body = codec::encode(&Status {
+                    phase,
+                    ..Status::default()
+                });
+                Record::sign(&secret(2), &cluster, Topic::STATUS, (incarnation, 1), body)
+            };
+            assert!(known.nodes.observed.apply(report(before, 1)));
+            known.nodes.note_down(&known.clock, other);
+            assert!(known.nodes.observed.apply(report(Phase::Here, 2)));
+            assert_eq!(known.nodes.status_of(&known.clock, &other), expected);
+        }
     }
 }

@@ -16,6 +16,8 @@ struct NodePresence {
     incarnation: u64,
     is_alive: bool,
     was_heard: bool,
+    /// Whether it had announced a short absence when it went down.
+    went_away: bool,
     /// Whether it is in another zone.
     is_distant: bool,
     /// Until when nobody knows whether it lives (monotonic).
@@ -100,6 +102,7 @@ impl Presence {
         known.is_alive = true;
         known.was_heard = true;
         known.down_since = None;
+        known.went_away = false;
         (known.unreachable_since, known.unknown_until) = (None, Duration::ZERO);
         known.announces = 0;
         match known.former {
@@ -117,6 +120,11 @@ impl Presence {
         (known.unreachable_since, known.unknown_until) = (None, Duration::ZERO);
         known.next_announce = now;
         self.restless.insert(node);
+    }
+
+    /// Keeps a node away until it is up again. The report of its return may overtake SWIM, and must not make it look dead.
+    pub(crate) fn await_return(&mut self, node: NodeId) {
+        self.nodes.get_or_default(node).went_away = true;
     }
 
     /// Forgets nodes that are no longer members.
@@ -250,7 +258,12 @@ impl Presence {
         match self.nodes.get(node) {
             Some(known) if known.is_alive => NodeStatus::Ready,
             Some(known) if now < known.unknown_until => NodeStatus::Unknown,
-            Some(known) if phase == Phase::Away && self.is_awaited(known, now) => NodeStatus::Away,
+            Some(known)
+                if (phase == Phase::Away || (phase == Phase::Here && known.went_away))
+                    && self.is_awaited(known, now) =>
+            {
+                NodeStatus::Away
+            }
             Some(known) if known.was_heard => NodeStatus::Down,
             _ if now < self.boot_ends => NodeStatus::Unknown,
             _ => NodeStatus::Down,
