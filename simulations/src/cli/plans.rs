@@ -28,6 +28,7 @@ const PLANS: &[(&str, &str)] = plans![
     "detection",
     "dissemination",
     "edge-day",
+    "fleet",
     "healing",
     "join-storm",
     "lifeguard",

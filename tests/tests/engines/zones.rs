@@ -161,7 +161,7 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
         on(
             lab,
             1,
-            "shoal service ps -f node=m5 --format '{{.DesiredState}}' shop_till"
+            "shoal service ps -f node=m5 --format '{{.DesiredState}}' shop_till | head -1"
         )
         .ok(),
         "Running"
