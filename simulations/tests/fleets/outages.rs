@@ -12,7 +12,8 @@ fn status(world: &mut World, by: usize, of: usize) -> NodeStatus {
 /// For a longer search, set `SHOAL_FIRST_SEED`, `SHOAL_SEEDS` and `SHOAL_OUTAGE_SECONDS`.
 #[test]
 fn outages_start_and_stop_no_task() {
-    for seed in setting("SHOAL_FIRST_SEED", 0)..setting("SHOAL_SEEDS", 8) {
+    // With seed 348, the shops find each other while the head office is dead.
+    for seed in (setting("SHOAL_FIRST_SEED", 0)..setting("SHOAL_SEEDS", 8)).chain([348]) {
         let (mut world, mut rng, mut spec) = (
             fleet(2, seed),
             rand_xoshiro::SplitMix64::seed_from_u64(seed),

@@ -204,7 +204,14 @@ impl Linking {
         let Some(search) = self.search.as_mut().filter(|search| search.next_at <= now) else {
             return;
         };
+        // Zones that have found each other without the centre must still dial it: their NATs keep its dials out.
+        let misses_centre = !known
+            .nodes
+            .reaches_zone(&known.desired, known.desired.catalog.centre());
         let pause = match search.is_calm {
+            true if misses_centre => {
+                ((now - search.since) / PAUSE_DIVISOR).clamp(CALM_PAUSE_MIN, PAUSE_MAX)
+            }
             true => (now - search.since).clamp(CALM_PAUSE_MIN, CALM_PAUSE_MAX),
             false => ((now - search.since) / PAUSE_DIVISOR).clamp(PAUSE_MIN, PAUSE_MAX),
         };
