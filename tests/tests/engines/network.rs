@@ -244,9 +244,21 @@ pub(crate) fn is_clear(lab: &Lab, machine: usize) -> Result<(), String> {
     match networks.is_empty() && is_free(&rules) && is_free(&firewall) && !bridges.contains(": sh")
     {
         true => Ok(()),
-        false => Err(format!(
-            "{machine}: {networks}\n{rules}\n{firewall}\n{bridges}"
-        )),
+        false => {
+            let inspect = ["network", "inspect", "-f", "{{.Name}} {{json .Containers}}"];
+            let left = lab
+                .engine(
+                    machine,
+                    &Vec::from_iter(inspect.into_iter().chain(networks.lines())),
+                )
+                .out;
+            let containers = lab
+                .engine(machine, &["ps", "-a", "--format", "{{.Names}} {{.Status}}"])
+                .out;
+            Err(format!(
+                "{machine}: {left}{containers:?}\n{rules}\n{firewall}\n{bridges}"
+            ))
+        }
     }
 }
 

@@ -139,14 +139,28 @@ pub(super) async fn clear_networks(shared: Arc<Shared>) {
         shared.unused.notified().await;
         sleep(UNUSED_FOR).await;
         let docker = shared.engine.up().await;
+        let promised = &shared.networks.promised;
+        for network in promised.all() {
+            if shared
+                .network_source
+                .find(&network.to_string())
+                .await
+                .is_none()
+            {
+                promised.withdraw(network);
+            }
+        }
         // If a network is promised now, it may be unused in the next round.
-        let has_promises = !shared.networks.promised.all().is_empty();
-        let needed = || shared.needed();
-        if let Err(trouble) = shared.networks.clear(&docker, &shared.owner, needed).await {
+        let has_promises = !promised.all().is_empty();
+        let cleared = shared
+            .networks
+            .clear(&docker, &shared.owner, || shared.needed())
+            .await;
+        if let Err(trouble) = &cleared {
             let error = trouble.message();
             tracing::debug!(%error, "can't remove unused networks from the engine");
         }
-        if has_promises {
+        if has_promises || cleared.is_err() {
             shared.unused.notify_one();
         }
     }

@@ -16,7 +16,7 @@ use bollard::{
     Docker,
     models::{
         ContainerInspectResponse, EndpointIpamConfig, EndpointSettings, IpamConfig,
-        NetworkConnectRequest, NetworkDisconnectRequest, NetworkInspect,
+        NetworkConnectRequest, NetworkDisconnectRequest,
     },
     query_parameters::{InspectNetworkOptions, ListNetworksOptionsBuilder},
 };
@@ -128,14 +128,19 @@ impl Networks {
         let mut there = list(docker, owner, None).await?;
         let mut needed = needed();
         needed.extend(self.promised.all());
-        for id in there.keys().copied().collect::<Vec<_>>() {
-            if !needed.contains(&id) && remove_unused(docker, owner, &there[&id].name).await {
-                tracing::info!(network = %there[&id].name, "removed a network that no task on this node needs");
-                there.remove(&id);
+        let mut result = Ok(());
+        for id in Vec::from_iter(there.keys().copied().filter(|id| !needed.contains(id))) {
+            match try_to_remove(docker, owner, &there[&id].name).await {
+                Ok(true) => {
+                    tracing::info!(network = %there[&id].name, "removed a network that no task on this node needs");
+                    there.remove(&id);
+                }
+                Ok(false) => {}
+                Err(trouble) => result = Err(trouble),
             }
         }
         self.change(|known| known.networks = self.set_lans_aside(there));
-        Ok(())
+        result
     }
 
     /// Removes one network now, unless a container is on it.
@@ -372,26 +377,49 @@ fn parsed<S: FromStr, G: FromStr>(config: &IpamConfig, default: Option<G>) -> Op
 
 /// Removes a network if nothing is attached to it. Returns whether it is gone.
 async fn remove_unused(docker: &Docker, owner: &str, name: &str) -> bool {
-    let inspected = docker
+    try_to_remove(docker, owner, name).await.unwrap_or(false)
+}
+
+/// The same. After an error, a later attempt may succeed although no container has left.
+async fn try_to_remove(docker: &Docker, owner: &str, name: &str) -> Result<bool, EngineError> {
+    let gone = |error| match EngineError::of(&error) {
+        EngineError::NotFound(_) => Ok(true),
+        trouble => Err(trouble),
+    };
+    let found = match docker
         .inspect_network(name, None::<InspectNetworkOptions>)
-        .await;
-    let is_used =
-        |found: &NetworkInspect| found.containers.as_ref().is_some_and(|all| !all.is_empty());
-    match inspected {
-        Ok(found) if is_used(&found) => false,
-        // A stopped container could not start again without the network.
-        Ok(_)
-            if other_containers(docker, owner, name, true)
-                .await
-                .is_none_or(|all| !all.is_empty()) =>
-        {
-            false
-        }
-        Ok(_) => match docker.remove_network(name).await {
-            Ok(()) => true,
-            Err(error) => matches!(EngineError::of(&error), EngineError::NotFound(_)),
-        },
-        Err(error) => matches!(EngineError::of(&error), EngineError::NotFound(_)),
+        .await
+    {
+        Ok(found) => found,
+        Err(error) => return gone(error),
+    };
+    for (container, endpoint) in found.containers.unwrap_or_default() {
+        // After a power cut, an engine may keep the endpoint of a container that no longer exists.
+        let container = endpoint.name.unwrap_or(container);
+        match docker.inspect_container(&container, None).await {
+            Ok(_) => return Ok(false),
+            Err(error) => gone(error)?,
+        };
+        let request = NetworkDisconnectRequest {
+            container,
+            force: Some(true),
+        };
+        docker
+            .disconnect_network(name, request)
+            .await
+            .map_err(|error| EngineError::of(&error))?;
+    }
+    // A stopped container could not start again without the network.
+    match other_containers(docker, owner, name, true)
+        .await
+        .ok_or(EngineError::Unreachable)?
+        .is_empty()
+    {
+        true => docker
+            .remove_network(name)
+            .await
+            .map_or_else(gone, |()| Ok(true)),
+        false => Ok(false),
     }
 }
 

@@ -41,6 +41,10 @@ impl Promises {
         self.held().insert(network, Instant::now() + PROMISED_FOR);
     }
 
+    pub(super) fn withdraw(&self, network: NetworkId) {
+        self.held().remove(&network);
+    }
+
     /// The networks that are still kept.
     pub(super) fn all(&self) -> BTreeSet<NetworkId> {
         let mut held = self.held();
