@@ -32,9 +32,6 @@ pub struct Launch {
     pub node: NodeId,
     /// Name of that node.
     pub node_name: String,
-    /// The labels of the node when the task was started, for templates.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub node_labels: BTreeMap<String, String>,
     /// Hash of the service's task template.
     pub template: u64,
     /// Identifies the update that created the task, as in [`TaskReport::update`]. 0 if an older version stored this.
@@ -87,7 +84,30 @@ const fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// The label of a task's own copy of the spec that has the labels of its node, as JSON.
+const NODE_LABELS: &str = "shoal.node-labels";
+
 impl Launch {
+    /// Adds the labels of the task's node, for templates.
+    #[must_use]
+    pub fn with_node_labels(mut self, labels: &BTreeMap<String, String>) -> Self {
+        if *labels != self.node_labels() {
+            Arc::make_mut(&mut self.spec).labels.insert(
+                NODE_LABELS.to_owned(),
+                serde_json::json!(labels).to_string(),
+            );
+        }
+        self
+    }
+
+    pub(crate) fn node_labels(&self) -> BTreeMap<String, String> {
+        self.spec
+            .labels
+            .get(NODE_LABELS)
+            .and_then(|json| serde_json::from_str(json).ok())
+            .unwrap_or_default()
+    }
+
     /// The task's name as in Swarm: `service.slot.id`.
     #[must_use]
     pub fn task_name(&self) -> String {
@@ -192,7 +212,6 @@ mod tests {
                 slot,
                 node: NodeId::from_bytes([3; 16]),
                 node_name: "pi".into(),
-                node_labels: Default::default(),
                 neighbours: Vec::new(),
                 files: Default::default(),
                 volumes: BTreeSet::new(),

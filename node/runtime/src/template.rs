@@ -91,12 +91,13 @@ impl<'a> Template<'a> {
 
     fn value(&self, action: &str) -> Result<String, String> {
         let launch = self.launch;
+        let node_labels = launch.node_labels();
         let (owner, field, labels) = match action
             .trim_start_matches("index")
             .trim_start()
             .starts_with(".Node.Labels")
         {
-            true => ("node", ".Node.Labels", &launch.node_labels),
+            true => ("node", ".Node.Labels", &node_labels),
             false => ("service", ".Service.Labels", &launch.spec.labels),
         };
         if let Some(name) = action.strip_prefix("index ") {
@@ -115,7 +116,7 @@ impl<'a> Template<'a> {
         Ok(match action {
             ".Service.ID" => launch.service.to_string(),
             ".Service.Name" => launch.service_name.clone(),
-            ".Node.Zone" => shoal_scheduler::spec::zone::of(&launch.node_labels).to_owned(),
+            ".Node.Zone" => shoal_scheduler::spec::zone::of(&node_labels).to_owned(),
             ".Node.ID" => launch.node.to_string(),
             ".Node.Hostname" => launch.node_name.clone(),
             ".Node.Platform.Architecture" => kernel_word(self.architecture).to_owned(),
@@ -183,7 +184,6 @@ pub fn host_name(spec: &Arc<ServiceSpec>, task: &TaskReport, node: &NodeView) ->
         run: task.run,
         node: node.id,
         node_name: node.hostname.clone(),
-        node_labels: node.spec.labels.clone(),
         spec: spec.clone(),
         template: task.template,
         update: 0,
@@ -198,7 +198,10 @@ pub fn host_name(spec: &Arc<ServiceSpec>, task: &TaskReport, node: &NodeView) ->
         volumes: Default::default(),
         writers: Default::default(),
     };
-    Template::new(&launch, &node.facts.architecture)
-        .expand(text)
-        .ok()
+    Template::new(
+        &launch.with_node_labels(&node.spec.labels),
+        &node.facts.architecture,
+    )
+    .expand(text)
+    .ok()
 }

@@ -89,7 +89,6 @@ impl Machine {
             slot: Slot::Number(3),
             node: NodeId::from_bytes([9; 16]),
             node_name: "pi".into(),
-            node_labels: Default::default(),
             neighbours: Vec::new(),
             generic: Vec::new(),
             files: Default::default(),

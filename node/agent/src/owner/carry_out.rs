@@ -137,16 +137,10 @@ impl Owner {
 
     fn launch(&self, start: TaskStart, neighbours: Vec<(String, String)>) -> Launch {
         let me = self.peer.me();
-        Launch {
-            node_labels: self
-                .peer
-                .placement()
-                .0
-                .nodes
-                .get(&me)
-                .map(|own| own.labels.clone())
-                .unwrap_or_default(),
-            ..tasks::launch(start, me, &self.hostname, neighbours)
+        let launch = tasks::launch(start, me, &self.hostname, neighbours);
+        match self.peer.placement().0.nodes.get(&me) {
+            Some(own) => launch.with_node_labels(&own.labels),
+            None => launch,
         }
     }
 

@@ -27,7 +27,6 @@ pub(super) fn launch_of(spec: &str) -> Launch {
         slot: Slot::Number(3),
         node: NodeId::from_bytes([3; 16]),
         node_name: "pi".into(),
-        node_labels: Default::default(),
         neighbours: Vec::new(),
         generic: Vec::new(),
         files: Default::default(),

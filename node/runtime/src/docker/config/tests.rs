@@ -107,7 +107,9 @@ fn templates_know_the_zone_and_the_labels_of_the_node() {
         ("shoal.zone", "shop-7", "A=shop-7/back/"),
         ("a.b", "c", "A=shop-7/back/c"),
     ] {
-        launch.node_labels.insert(label.into(), value.into());
+        let mut labels = launch.node_labels();
+        labels.insert(label.into(), value.into());
+        launch = launch.with_node_labels(&labels);
         assert_eq!(container_of(&launch).body.env.unwrap(), [expanded]);
     }
 }
