@@ -48,6 +48,7 @@ const ACTIONS = {
     Fields: DeployFields,
     request: (_, form) => ({ Kind: "Deploy", Stack: form.stack.trim(), File: form.file, Variables: form.variables, Prune: "prune" in form }),
   },
+  Remove: { verb: "Remove", request: ({ stack }) => ({ Kind: "RemoveStack", Stack: stack.Name }) },
   Scale: {
     verb: "Scale",
     Fields: ({ service }) => html`<label>Replicas <input name="replicas" type="number" min="0" required autofocus defaultValue=${service.Replicas ?? service.Desired} /></label>`,
@@ -106,7 +107,7 @@ export function ActionDialog({ action, close }) {
     shown?.scrollIntoView();
   }, [result]);
   const heading = isDone ? "Done" : planned ? "Plan" : "That did not work";
-  return html`<${Dialog} title="${verb} ${(action.service ?? action.node)?.Name ?? "a stack"}" close=${close}>
+  return html`<${Dialog} title="${verb} ${(action.service ?? action.node ?? action.stack)?.Name ?? "a stack"}" close=${close}>
     <form ref=${form} onSubmit=${submit} onInput=${() => setStep({})}>
       <fieldset class="plain" disabled=${isBusy} hidden=${isDone}>${Fields && html`<${Fields} ...${action} />`}</fieldset>
       ${result && html`<section class="result ${result.IsOk ? "" : "bad"}" tabindex="-1" aria-label=${heading}>

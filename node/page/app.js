@@ -9,11 +9,12 @@ import { Machines } from "./machines.js";
 import { Network } from "./network.js";
 import { followOverview, isSignedIn, signIn, signOut } from "./server.js";
 import { Services } from "./services.js";
+import { Sites } from "./sites.js";
 import { TaskDialog } from "./task.js";
 import { Timeline } from "./timeline.js";
 import { nodeName } from "./words.js";
 
-const VIEWS = { Machines, Services, Network, Timeline, Data };
+const VIEWS = { Machines, Services, Sites, Network, Timeline, Data };
 const ALARMS_SHOWN = 2;
 
 /** Reads a value again after each of these events of the window. */

@@ -43,6 +43,7 @@
 pub mod access;
 pub mod addressing;
 pub mod file;
+pub mod floating;
 pub mod generic;
 pub mod gossip;
 pub mod job;

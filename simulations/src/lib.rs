@@ -21,6 +21,7 @@ mod event;
 pub mod experiment;
 pub mod fuzz;
 pub mod hostile;
+pub mod lan;
 pub mod links;
 mod machine;
 pub mod marks;

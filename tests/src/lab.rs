@@ -182,6 +182,39 @@ impl Lab {
         format!("{}.{machine}", self.net)
     }
 
+    /// Those of these machines whose kernels have an address.
+    #[must_use]
+    pub fn holders(&self, address: &str, machines: &[usize]) -> Vec<usize> {
+        let has_it = |machine: &usize| {
+            !self
+                .run(&[
+                    "run",
+                    &machine.to_string(),
+                    "ip",
+                    "-o",
+                    "address",
+                    "show",
+                    "to",
+                    address,
+                ])
+                .ok()
+                .is_empty()
+        };
+        machines.iter().copied().filter(has_it).collect()
+    }
+
+    /// Waits until exactly one of these machines has an address.
+    pub fn holder(&self, address: &str, machines: &[usize]) -> usize {
+        within(
+            Duration::from_secs(60),
+            &format!("one holder of {address}"),
+            || match self.holders(address, machines)[..] {
+                [one] => Ok(one),
+                ref others => Err(format!("{others:?} of {machines:?}")),
+            },
+        )
+    }
+
     /// The address for the lab's image registry. A test that needs the registry must start it.
     #[must_use]
     pub fn registry(&self) -> String {

@@ -69,6 +69,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The newest copy of {{ $labels.service }} lacks over an hour of changes."
+      - alert: ShoalSiteBroken
+        expr: max by (url) (shoal_site_up) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.url }} is broken. See: shoal site ls"
+      - alert: ShoalCertificateExpires
+        expr: max by (url) (shoal_site_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.url }} ends within a week."
+      - alert: ShoalAddressNotHeld
+        expr: max by (address, zone) (shoal_address_holders) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No machine holds {{ $labels.address }}. See: shoal address ls"
       - alert: ShoalBackupsFailing
         expr: max(shoal_backups_failing) == 1
         for: 1m

@@ -36,6 +36,7 @@ mod redirect_mode;
 mod relay;
 mod restarting;
 mod settings;
+mod site_checks;
 mod sites;
 mod traffic;
 mod unanswered_sites;
@@ -64,6 +65,7 @@ pub use self::{
     closed_ports::{ClosedPort, ClosedPortChanges},
     kept_listeners::KeptListeners,
     settings::{BalancerOptions, BalancerSettings, TaskAddresses},
+    site_checks::SiteFault,
     traffic::{NodeTraffic, Traffic, TrafficCounters},
 };
 use crate::{
@@ -204,9 +206,13 @@ impl Balancer {
         });
         forwarder.traffic.follow(&forwarder);
         let resting = CancellationToken::new();
+        let overlay = options
+            .overlay
+            .unwrap_or_else(|| watch::Sender::default().subscribe());
         let web = Web::new(
             sites::SiteTasks(forwarder.clone()),
             forwarder.directory.clone(),
+            overlay.clone(),
             settings.certificates,
             resting.clone(),
         );
@@ -223,9 +229,7 @@ impl Balancer {
             forwarder: forwarder.clone(),
             virtual_addresses: settings.virtual_addresses,
             names: settings.names,
-            overlay: options
-                .overlay
-                .unwrap_or_else(|| watch::Sender::default().subscribe()),
+            overlay,
             has_tunnel: options.has_tunnel,
             opened: watch::Sender::default(),
             rules_name,

@@ -254,7 +254,7 @@ impl Directory {
     }
 }
 
-/// What the tunnel and the DNS servers need to know beside the [`Directory`].
+/// What the tunnel, the DNS servers and the websites need to know beside the [`Directory`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Overlay {
@@ -266,6 +266,8 @@ pub struct Overlay {
     pub host_names: BTreeMap<String, Vec<Backend>>,
     /// Guests of this node that ask their engine's resolver only after this node, for the names that it does not know.
     pub late_guests: BTreeSet<TaskId>,
+    /// The services whose websites only some ranges may visit.
+    pub visitors: BTreeMap<ServiceId, Vec<ipnet::IpNet>>,
 }
 
 #[cfg(test)]

@@ -66,6 +66,17 @@ impl<T: Tasks> Web<T> {
             let has_https = directory.site_ports.contains(&HTTPS);
             let routes = directory.sites.get(&host);
             let route = routes.and_then(|routes| paths::route(routes, path));
+            // The overlay can't change while the directory is borrowed.
+            let overlay = self.overlay.borrow();
+            if let Some(allowed) = route.and_then(|route| overlay.visitors.get(&route.service))
+                && let address = visitor.address.ip().to_canonical()
+                && !allowed.iter().any(|range| range.contains(&address))
+            {
+                return pages::text(
+                    StatusCode::FORBIDDEN,
+                    format!("This site is not open to your address, {address}.\n"),
+                );
+            }
             (route.cloned(), has_https)
         };
         let Some(route) = route else {

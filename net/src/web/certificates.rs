@@ -44,6 +44,24 @@ impl Certificate {
         let key = CertifiedKey::from_der(chain, key, &provider())?;
         Ok(Self(Arc::new(key)))
     }
+
+    /// The certificate of the host itself, in DER.
+    #[must_use]
+    pub fn der(&self) -> &[u8] {
+        self.0.cert.first().map_or(&[], |own| own)
+    }
+
+    /// Whether one of its names is this host, by the rules of browsers.
+    #[must_use]
+    pub fn covers(&self, host: &str) -> bool {
+        let own = self
+            .0
+            .cert
+            .first()
+            .and_then(|own| rustls::server::ParsedCertificate::try_from(own).ok());
+        own.zip(host.try_into().ok())
+            .is_some_and(|(own, host)| rustls::client::verify_server_name(&own, &host).is_ok())
+    }
 }
 
 /// Everything that HTTPS needs, for all sites of the cluster.

@@ -33,6 +33,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 pub use self::certificates::{Certificate, CertificateError, Certificates};
+use crate::directory::Overlay;
 use crate::directory::{Backend, Directory, Route};
 
 /// The maximum size of the headers of a request or answer. The buffer for each direction of a connection has the same
@@ -82,6 +83,7 @@ pub(crate) trait Tasks: Send + Sync + 'static {
 pub(crate) struct Web<T> {
     tasks: T,
     directory: watch::Receiver<Arc<Directory>>,
+    overlay: watch::Receiver<Arc<Overlay>>,
     certificates: watch::Receiver<Arc<Certificates>>,
     tls: TlsAcceptor,
     /// Cancelled when the agent is about to restart. Then clients finish their requests, and need a new connection for
@@ -93,12 +95,14 @@ impl<T: Tasks> Web<T> {
     pub(crate) fn new(
         tasks: T,
         directory: watch::Receiver<Arc<Directory>>,
+        overlay: watch::Receiver<Arc<Overlay>>,
         certificates: watch::Receiver<Arc<Certificates>>,
         resting: CancellationToken,
     ) -> Self {
         Self {
             tasks,
             directory,
+            overlay,
             tls: certificates::acceptor(certificates.clone()),
             certificates,
             resting,

@@ -202,6 +202,7 @@ fn web<T: Tasks>(tasks: T, certificates: Certificates) -> Arc<Web<T>> {
     Arc::new(Web::new(
         tasks,
         watch::channel(Arc::new(directory)).1,
+        watch::Sender::default().subscribe(),
         watch::channel(Arc::new(certificates)).1,
         CancellationToken::new(),
     ))

@@ -25,6 +25,7 @@ use super::{
     start::Start,
     tasks::adopted_task,
 };
+use crate::floating::Floating;
 use crate::{
     balancing::{Guests, PortTroubles},
     joining::enter::Entered,
@@ -73,6 +74,7 @@ impl Start {
             files,
             balancer: frontend.balancer,
             storage: frontend.storage,
+            floating: Floating::new(frontend.handle.monitor.addresses.clone()),
             systemd: self.systemd,
             hostname,
             view: frontend.shown.view,

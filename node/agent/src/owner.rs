@@ -46,6 +46,7 @@ use super::{
     planner::PlannerThread,
     tasks::task_change,
 };
+use crate::floating::Floating;
 use crate::{
     balancing::{Guests, PortTroubles},
     joining::join_tokens,
@@ -76,6 +77,7 @@ pub(super) struct Owner {
     pub(super) files: Arc<TaskFiles>,
     pub(super) balancer: Balancer,
     pub(super) storage: Storage,
+    pub(super) floating: Floating,
     pub(super) systemd: Systemd,
     pub(super) hostname: String,
     pub(super) view: watch::Sender<Arc<ClusterView>>,
@@ -146,6 +148,7 @@ pub(super) struct Sources<'a> {
 impl Owner {
     /// Runs until the agent ends.
     pub(super) async fn run(mut self, mut sources: Sources<'_>) -> (Ended, DiskThread) {
+        let mut claims = self.floating.claims();
         let mut data_report = self.storage.resume(DataState::of(&self.peer));
         self.carry_out();
         let mut pace = tokio::time::interval(VIEW_PACE);
@@ -182,6 +185,10 @@ impl Owner {
                 }
                 Some(ports) = sources.ports.changed() => self.input(Input::Ports(ports)),
                 Some(guests) = sources.guests.changed() => self.input(Input::Guests(guests)),
+                Ok(()) = claims.changed() => {
+                    self.peer.report_claims(claims.borrow().values().cloned().collect());
+                    self.input(Input::Tick);
+                }
                 Ok(()) = data_report.changed() => {
                     // This can't fail: the report is plain data with string keys.
                     self.peer.report_data(serde_json::to_vec(&*data_report.borrow()).unwrap_or_default());
@@ -217,6 +224,8 @@ impl Owner {
             self.answer_orders();
             if let Some(ended) = self.ended.take() {
                 self.write_members();
+                self.floating.follow(&self.peer);
+                self.floating.end().await;
                 return (ended, self.disk);
             }
         }
@@ -331,7 +340,9 @@ impl Owner {
             .any(|one| one.spec.is_lan());
         if let Err(refusal) = hello.check_version(
             services.values().map(|spec| &**spec),
-            has_lan_network || self.view.borrow().uses_zones(),
+            has_lan_network
+                || self.view.borrow().uses_zones()
+                || !self.peer.floating_addresses().is_empty(),
         ) {
             return request.reply.refuse(refusal);
         }

@@ -107,6 +107,8 @@ pub(super) fn start(
         view: handle.view.clone(),
         timeline: monitor.timeline.clone(),
         data: monitor.data.clone(),
+        certificates: monitor.certificates.subscribe(),
+        addresses: monitor.addresses.subscribe(),
         observations: monitor.observations.clone(),
         author: Box::new(move |key| {
             let (questions, (reply, author)) = (questions.clone(), oneshot::channel());

@@ -11,12 +11,14 @@ use axum::{
 };
 use serde_json::Value;
 use shoal_api_types::objects::{Me, NamespaceQuota, User};
+use shoal_scheduler::order::OrderError;
 use shoal_scheduler::{
     access::{Grant, Kind, Verb},
     order::Order,
     spec::namespace,
 };
 
+use crate::http::query::Parameters;
 use crate::{
     backend::{
         handle::{Handle, Question},
@@ -110,12 +112,25 @@ async fn people(State(handle): State<Handle>) -> Result<Response, ApiError> {
     body::json(&Vec::from_iter(objects))
 }
 
+/// With `replace=true`, the grant may replace one that differs only in its extras.
 async fn add_person(
     State(handle): State<Handle>,
+    parameters: Parameters,
     concern: Concern,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
-    order(handle, Order::AddPerson(read(&text)?), concern).await
+    let (grant, view): (Box<Grant>, _) = (read(&text)?, handle.view.borrow().clone());
+    if !parameters.flag("replace")
+        && view
+            .people
+            .grants
+            .live()
+            .any(|(_, old, _)| grant.only_changes_extras_of(old))
+    {
+        let name = &grant.name;
+        return Err(OrderError::People(format!("{name} has the role {} there already. To change ports, sites or permits: shoal user update {name}", grant.role)).into());
+    }
+    order(handle, Order::AddPerson(grant), concern).await
 }
 
 async fn quotas(State(handle): State<Handle>) -> Result<Response, ApiError> {

@@ -10,6 +10,7 @@ use super::{
     files::{configs, secrets},
     logs, networks, people_routes, services, tasks, volumes,
 };
+use crate::watching::sites;
 use crate::{
     backend::handle::Handle,
     cluster::{
@@ -134,6 +135,8 @@ fn shoal_routes() -> Router<Handle> {
         .route("/held-back", get(held_back::list).post(held_back::settle))
         .route("/partitions", get(partitions::list))
         .route("/plan", post(planned::plan))
+        .route("/addresses", get(sites::list_addresses))
+        .route("/sites", get(sites::list))
         .route("/sites/{service}", get(shoal::sites))
         .route("/snapshots/jobs", post(snapshots::run))
         .route("/snapshots/restored", post(snapshots::restored))

@@ -12,6 +12,7 @@ use super::{
     stack, swarm, token, top, user, version, volume, voters, why, zone,
 };
 use crate::ui;
+use crate::{address, site};
 
 /// The top-level commands.
 #[derive(Subcommand, Debug)]
@@ -66,6 +67,12 @@ pub(super) enum TopCommand {
     /// Manage networks
     #[command(subcommand)]
     Network(network::NetworkCommand),
+    /// Manage floating addresses, which stay reachable when a machine dies
+    #[command(subcommand)]
+    Address(address::AddressCommand),
+    /// Show websites
+    #[command(subcommand)]
+    Site(site::SiteCommand),
     /// Settle conflicts between changes that were made on two sides of a partition
     #[command(subcommand)]
     Conflicts(conflicts::ConflictsCommand),
@@ -140,6 +147,8 @@ pub(super) async fn dispatch(
         TopCommand::Volume(command) => volume::run(session, command).await,
         TopCommand::Snapshot(command) => snapshot::run(session, command).await,
         TopCommand::Backup(command) => backup::run(session, command).await,
+        TopCommand::Address(command) => address::run(session, command).await,
+        TopCommand::Site(command) => site::run(session, command).await,
         TopCommand::Zone(command) => zone::run(session, command).await,
         TopCommand::Voters(command) => voters::run(session, command).await,
         TopCommand::Events(args) => events::run(session, args).await,

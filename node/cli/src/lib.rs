@@ -5,6 +5,7 @@
 //! stdout, everything else to stderr. Exit status: 0 for success, 1 for a failure, 2 for wrong usage, 3 for an agent
 //! that can't run until the user does something, 130 after ^C.
 
+mod address;
 mod backup;
 mod closed_ports;
 mod commands;
@@ -43,6 +44,7 @@ mod remove;
 mod restoring;
 mod service;
 mod session;
+mod site;
 mod snapshot;
 mod stack;
 mod streamed;

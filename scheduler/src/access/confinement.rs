@@ -19,7 +19,8 @@ const FILES_MAX: usize = 50;
 /// The maximum number of bytes that templates may copy from labels into the spec of a task.
 const FILLED_IN_BYTES_MAX: usize = 256 << 10;
 /// Settings that affect only the service itself, or that are checked below.
-const LABELS_FOR_NON_ADMINS: [&str; 22] = [
+const LABELS_FOR_NON_ADMINS: [&str; 23] = [
+    ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
     ServiceSpec::DATA_LABEL,
     ServiceSpec::DEADLINE_LABEL,

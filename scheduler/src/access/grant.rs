@@ -136,6 +136,25 @@ pub fn rules_of_role(role: &str) -> Option<BTreeSet<String>> {
 }
 
 impl Grant {
+    /// Whether this grant differs from another one in its ports, sites or permits, and in nothing else.
+    #[must_use]
+    pub fn only_changes_extras_of(&self, old: &Self) -> bool {
+        let Self {
+            ports,
+            sites,
+            permits,
+            ..
+        } = old.clone();
+        !self.is_admin()
+            && self != old
+            && Self {
+                ports,
+                sites,
+                permits,
+                ..self.clone()
+            } == *old
+    }
+
     /// Whether the person may do everything.
     #[must_use]
     pub fn is_admin(&self) -> bool {

@@ -54,6 +54,8 @@ impl Topic {
     pub const MOVES: Self = Self(7);
     /// A node's links to other zones, and whom it misses in its own.
     pub const ZONE: Self = Self(8);
+    /// A list of [`Claim`](crate::floating::Claim).
+    pub const FLOATING: Self = Self(9);
 }
 
 /// A node's report about one topic.

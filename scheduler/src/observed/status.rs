@@ -75,7 +75,8 @@ pub struct PortTrouble {
     pub protocol: Protocol,
     /// The reason, for users. For a network and for the disk, it is a whole sentence.
     pub words: String,
-    /// The host name of the website. Empty if the trouble is about something else.
+    /// The host name of the website, or the id of a service whose tasks on this node don't answer their sites.
+    /// Empty if the trouble is about something else.
     pub site: String,
     /// The network. `None`: the trouble is about a port or a website.
     pub network: Option<NetworkId>,

@@ -29,6 +29,7 @@
 mod config;
 mod effect;
 mod exchange;
+mod floating;
 mod input;
 mod intake;
 mod knowledge;

@@ -13,10 +13,12 @@
 mod duties;
 mod issuer;
 mod secret;
+mod state;
 mod troubles;
 
 pub use duties::{Duty, Unused, duties, next_renewal, unused};
 pub use issuer::{Issuer, issuers};
 pub use secret::{SiteSecret, account, authority, certificate};
+pub use state::{Answer, CertificateFacts, Health, SiteState, states};
 pub(crate) use troubles::port_taken;
 pub use troubles::{awaited, troubles};

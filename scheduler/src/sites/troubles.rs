@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::state::FAULT;
 use super::{Issuer, certificate};
+use crate::view::NodeStatus;
 use crate::{
     observed::PortTrouble,
     spec::{Protocol, SITE_PORTS, ServiceSpec},
@@ -16,13 +18,9 @@ pub fn troubles(view: &ClusterView, service: &ServiceView) -> Vec<String> {
     if sites.is_empty() {
         return Vec::new();
     }
-    let taken = SITE_PORTS.into_iter().filter_map(|port| {
-        let publisher = view.services.values().find(|other| {
-            let mut ports = other.ports.iter();
-            ports.any(|one| (one.published_port, one.protocol) == (port, Protocol::Tcp))
-        })?;
-        Some(port_taken(port, &publisher.spec.name))
-    });
+    let taken = SITE_PORTS
+        .into_iter()
+        .filter_map(|port| published(view, port));
     // All nodes report a certificate that a user gave and that can't be used.
     let mut uncertified = BTreeSet::new();
     for node in view.nodes.values() {
@@ -66,6 +64,9 @@ fn refused(
 ) -> String {
     let (site, words) = (&trouble.site, trouble.words.trim_end_matches('.'));
     let issuer = Issuer::of(site, spec);
+    if words.starts_with(FAULT) {
+        return format!("warning: https://{site}: {words}");
+    }
     if matches!(issuer, Issuer::Given(_)) {
         return format!("https://{site} has no certificate: {words}");
     }
@@ -88,4 +89,42 @@ pub(crate) fn port_taken(port: u16, publisher: &str) -> String {
     format!(
         "sites can't be served on port {port}, because service {publisher} publishes this port: let it publish another port"
     )
+}
+
+fn published(view: &ClusterView, port: u16) -> Option<String> {
+    let publisher = view.services.values().find(|other| {
+        other
+            .ports
+            .iter()
+            .any(|one| (one.published_port, one.protocol) == (port, Protocol::Tcp))
+    })?;
+    Some(port_taken(port, &publisher.spec.name))
+}
+
+/// Why no machine serves sites on a port.
+pub(super) fn closed(view: &ClusterView, port: u16) -> Option<String> {
+    let is_closed = |node: &NodeView| {
+        node.port_troubles
+            .iter()
+            .any(|one| one.is_of_port() && (one.port, one.protocol) == (port, Protocol::Tcp))
+    };
+    let is_closed = view
+        .nodes
+        .values()
+        .filter(|node| node.status == NodeStatus::Ready)
+        .all(is_closed);
+    published(view, port)
+        .or_else(|| is_closed.then(|| format!("no machine can listen on port {port}")))
+}
+
+/// Why a node could not get or open the certificate of a host.
+pub(super) fn uncertified<'a>(view: &'a ClusterView, host: &str) -> Option<&'a str> {
+    let mut reports = view
+        .nodes
+        .values()
+        .filter(|node| !node.is_demoted)
+        .flat_map(|node| &node.port_troubles);
+    reports
+        .find(|one| one.site == host && !one.words.starts_with(FAULT))
+        .map(|one| one.words.as_str())
 }

@@ -6,8 +6,9 @@ use super::{ServiceSpec, SpecError};
 /// The beginning of the names of Shoal's own labels.
 const OWN: &str = "shoal.";
 /// The labels of a service that change what Shoal does.
-const SETTINGS: [&str; 24] = [
+const SETTINGS: [&str; 25] = [
     ServiceSpec::ACME_LABEL,
+    ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
     ServiceSpec::DATA_LABEL,
     ServiceSpec::DEADLINE_LABEL,
@@ -81,6 +82,7 @@ impl ServiceSpec {
                 known: SETTINGS.join(", "),
             });
         }
+        self.check_allow()?;
         let held = before.map(|before| &before.container().labels);
         let is_new = |label: &&String| held.is_none_or(|held| !held.contains_key(*label));
         let mut misplaced = self.container().labels.keys().filter(is_new);

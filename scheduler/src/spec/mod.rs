@@ -4,6 +4,7 @@
 //! fields that this version doesn't know are not lost. Of all these types, only [`Protocol`] is also encoded with
 //! bincode, because reports contain it.
 
+mod allow;
 mod cluster;
 mod constraint;
 mod container;
@@ -13,6 +14,7 @@ mod endpoint;
 pub(crate) mod engine_settings;
 mod extras;
 mod file;
+pub mod floating;
 mod folders;
 mod host_access;
 mod image;

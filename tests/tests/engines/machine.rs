@@ -30,3 +30,12 @@ pub(super) fn says(lab: &Lab, machine: usize, script: &str, words: &str) -> Resu
         Err(all)
     }
 }
+
+/// Waits until the output of a script contains these words.
+pub(super) fn soon_says(lab: &Lab, machine: usize, script: &str, words: &str) -> String {
+    shoal_tests::within(
+        std::time::Duration::from_secs(120),
+        &format!("{words} from {script}"),
+        || says(lab, machine, script, words),
+    )
+}

@@ -82,6 +82,7 @@ fn a_browser_deploys_watches_a_death_opens_a_shell_and_settles_a_conflict() {
         browser.sees(".timeline", words);
     }
     browser.look("timeline");
+    sites_jobs_and_stacks(lab, &browser);
     browser.click("Sign out");
     browser.click("Sign out this browser");
     browser.sees("main", "Sign in to Shoal");
@@ -214,4 +215,32 @@ fn settle_a_conflict(lab: &Lab, browser: &Browser) {
     browser.click("Roll back page_web");
     plan_and_make(browser, "Roll back", "Nothing was changed");
     within(SOON, "all nodes are up", || sees_all_ready(lab));
+}
+
+fn sites_jobs_and_stacks(lab: &Lab, browser: &Browser) {
+    let stack = "services:
+  site: {image: IMAGE, stop_signal: SIGKILL, x-shoal: {host: photos, allow: private}}
+  job: {image: IMAGE, command: echo swept, deploy: {mode: replicated-job}, x-shoal: {schedule: '*/10 * * * * *'}}";
+    super::machine::deploy(lab, 1, "", "more", stack).ok();
+    let address = lab.address(200);
+    on(lab, 1, &format!("shoal address add {address}")).ok();
+    browser.click("Sites");
+    browser.sees(
+        &card("http://photos"),
+        "more_site does not listen on port 80",
+    );
+    browser.sees(&card(&address), "on m");
+    browser.look("sites");
+    on(lab, 1, &format!("shoal address rm {address}")).ok();
+    browser.click("Services");
+    browser.sees(&card("more_site"), "site is broken");
+    browser.sees(&card("more_job"), "*/10 * * * * *");
+    browser.sees(&card("more_job"), "ago on m");
+    browser.look("stacks");
+    browser.click("succeeded");
+    browser.sees(".log", "swept");
+    browser.click("Close");
+    browser.click("Remove stack more");
+    plan_and_make(browser, "Remove", "more_site");
+    assert_eq!(on(lab, 1, "shoal service ls -q -f name=more_").ok(), "");
 }

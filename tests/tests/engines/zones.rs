@@ -170,4 +170,31 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
     assert_eq!(on(lab, 1, state).ok(), "updating");
     lab.run(&["uplink", "2", "up"]).ok();
     soon(lab, 1, state, "completed");
+    an_image_resumes_after_an_outage(lab);
+}
+
+fn an_image_resumes_after_an_outage(lab: &Lab) {
+    let bytes = || {
+        lab.run(&["uplink", "2", "bytes"])
+            .ok()
+            .parse::<u64>()
+            .unwrap()
+    };
+    let (before, size) = (bytes(), 4 * IMAGE_BYTES);
+    on(lab, 1, &format!("printf 'FROM shoal-lab:1\\nRUN head -c {size} /dev/urandom >/noise' | docker build -t big:1 -
+        nft 'add table ip outage; add chain ip outage out {{ type filter hook output priority 0; }}; add rule ip outage out ip daddr {} quota over {} bytes drop'
+        shoal service create -d --name big --label shoal.per=zone --constraint node.labels.shoal.zone==shop-2 big:1", lab.address(102), size * 3 / 4)).ok();
+    soon(
+        lab,
+        5,
+        "shoal zone ls --format '{{.State}}' | head -1",
+        "offline",
+    );
+    on(lab, 1, "nft delete table ip outage").ok();
+    soon(lab, 5, "docker ps -qf name=big | wc -l", "1");
+    assert!(
+        (size..size * 3 / 2).contains(&(bytes() - before)),
+        "{} bytes",
+        bytes() - before
+    );
 }

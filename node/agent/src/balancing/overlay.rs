@@ -1,4 +1,4 @@
-//! Finds the nodes that have the tunnel, and the host names of containers.
+//! Finds the nodes that have the tunnel, the host names of containers, and who may visit websites.
 
 use shoal_net::directory::{Backend, Overlay};
 use shoal_runtime::template;
@@ -28,6 +28,11 @@ pub(crate) fn has_tunnel(facts: &NodeFacts) -> bool {
 
 pub(super) fn of(view: &ClusterView) -> Overlay {
     let mut overlay = Overlay::default();
+    overlay.visitors = view
+        .services
+        .values()
+        .filter_map(|service| Some((service.id, service.spec.allowed_visitors()?)))
+        .collect();
     let mut add = |name: &str, task, node| {
         overlay
             .host_names

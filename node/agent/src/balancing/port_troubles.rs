@@ -105,13 +105,22 @@ fn troubles(
         site: String::new(),
         network: None,
     });
-    let sites = sites.iter().map(|(host, words)| PortTrouble {
-        port: HTTPS,
-        protocol: spec::Protocol::Tcp,
-        words: words.clone(),
-        site: host.clone(),
-        network: None,
-    });
+    let unanswered = sites
+        .unanswered
+        .iter()
+        .map(|(id, words)| (id.to_string(), words.clone()));
+    let sites = sites
+        .certificates
+        .clone()
+        .into_iter()
+        .chain(unanswered)
+        .map(|(site, words)| PortTrouble {
+            port: HTTPS,
+            protocol: spec::Protocol::Tcp,
+            words,
+            site,
+            network: None,
+        });
     let networks = local.networks.values();
     let networks = networks.filter(|network| !network.trouble.is_empty());
     let networks = networks.map(|network| PortTrouble {

@@ -46,10 +46,10 @@ impl JoinHello {
         has_lans_or_zones: bool,
     ) -> Result<(), JoinRefusal> {
         match self.feature_level < ServiceSpec::EXTRAS_LEVEL
-            && (has_lans_or_zones || specs.any(ServiceSpec::has_extras))
+            && (has_lans_or_zones || specs.any(|spec| spec.has_extras() || spec.allowed_visitors().is_some()))
         {
             true => Err(JoinRefusal::Other(
-                "this machine's version of Shoal is too old for the cluster's services or zones: upgrade it"
+                "this machine's version of Shoal is too old for the cluster's services, zones or addresses: upgrade it"
                     .to_owned(),
             )),
             false => Ok(()),

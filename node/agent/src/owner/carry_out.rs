@@ -94,6 +94,7 @@ impl Owner {
             Effect::Redial(node) => self.endpoint.redial(node),
             Effect::Suspected(node) => {
                 self.balancer.suspect(node);
+                self.floating.follow(&self.peer);
                 self.reach.send_modify(|reach| reach.suspicions += 1);
             }
             Effect::Ordered { ticket, result } => self.finish_order(ticket, result),

@@ -19,6 +19,7 @@ impl Owner {
         let view = self.view.borrow().clone();
         self.endpoint.set_distant(|node| view.is_distant(node));
         self.peer.count_uplink_bytes(self.endpoint.uplink_bytes());
+        self.floating.follow(&self.peer);
         let now = Reach {
             is_removed: matches!(self.ending, Some(Ended::Removed { .. })),
             addresses: self.endpoint.addresses_in_use(),
@@ -58,6 +59,7 @@ impl Owner {
             self.storage
                 .set_data(shoal_api_types::protection::DataState::of(&self.peer));
         }
+        self.floating.follow(&self.peer);
         self.view.send_replace(view);
         // After the view, because callers that waited for the state read the view next.
         let now = self.state_now();

@@ -3,7 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use shoal_host::wall_time;
 use shoal_net::web::{Certificate, Certificates};
+use shoal_scheduler::sites::CertificateFacts;
 use shoal_scheduler::{
     sites::{self, Issuer},
     task::FileId,
@@ -12,10 +14,13 @@ use shoal_scheduler::{
 use shoal_storage::vault::Vault;
 use tokio::{sync::watch, time::sleep};
 
+use super::{OfHosts, validity};
 use super::{SiteTroubles, report};
 
 /// The pause after each look at the cluster, which may change often.
 const PACE: Duration = Duration::from_millis(200);
+/// Certificates expire without any change of the cluster.
+const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// What the data path has got. It gets new certificates only if this changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +39,7 @@ pub(super) async fn follow(
     vault: Arc<Vault>,
     certificates: watch::Sender<Arc<Certificates>>,
     troubles: watch::Sender<SiteTroubles>,
+    facts: watch::Sender<BTreeMap<String, CertificateFacts>>,
 ) {
     let (mut opened, mut known) = (Opened::new(), Known::default());
     loop {
@@ -43,11 +49,31 @@ pub(super) async fn follow(
         let next = look(&now, &issuers, &vault, &mut opened, &known);
         if next != known {
             known = next;
-            certificates.send_replace(Arc::new(usable(&known, &opened)));
+            let new = usable(&known, &opened);
+            facts.send_replace(
+                new.of_hosts
+                    .iter()
+                    .filter_map(|(host, one)| Some((host.clone(), validity::facts(one, host)?)))
+                    .collect(),
+            );
+            certificates.send_replace(Arc::new(new));
         }
         let is_given = |host: &str| matches!(issuers.get(host), Some(Issuer::Given(_)) | None);
-        report(&troubles, is_given, given_troubles(&now, &issuers, &opened));
-        if view.changed().await.is_err() {
+        let mut of_given = given_troubles(&now, &issuers, &opened);
+        of_given.extend(
+            facts
+                .borrow()
+                .iter()
+                .filter(|(host, _)| is_given(host))
+                .filter_map(|(host, facts)| {
+                    Some((
+                        host.clone(),
+                        facts.fault(issuers.get(host)?, wall_time::now())?.1,
+                    ))
+                }),
+        );
+        report(&troubles, is_given, of_given);
+        if let Ok(Err(_)) = tokio::time::timeout(CLOCK_CHECK_EVERY, view.changed()).await {
             return;
         }
         sleep(PACE).await;
@@ -123,7 +149,7 @@ fn given_troubles(
     view: &ClusterView,
     issuers: &BTreeMap<String, Issuer>,
     opened: &Opened,
-) -> SiteTroubles {
+) -> OfHosts {
     let given = issuers.iter().filter_map(|(host, issuer)| {
         let Issuer::Given(name) = issuer else {
             return None;

@@ -1,7 +1,10 @@
-//! Reads from a certificate how long it is valid.
+//! Reads from a certificate how long and for which names it is valid.
 
 use std::time::Duration;
 
+use shoal_net::web::Certificate;
+use shoal_scheduler::{sites::CertificateFacts, view::harmless};
+use x509_parser::extensions::GeneralName;
 use x509_parser::{parse_x509_certificate, time::ASN1Time};
 
 /// From when until when a certificate is valid (wall time since 1970). `None`: it is not a certificate in DER.
@@ -10,6 +13,35 @@ pub(super) fn validity(der: &[u8]) -> Option<(Duration, Duration)> {
     let since_1970 = |time: ASN1Time| time.timestamp().try_into().ok().map(Duration::from_secs);
     let validity = certificate.validity();
     since_1970(validity.not_before).zip(since_1970(validity.not_after))
+}
+
+/// What a certificate says. `None`: it can't be read.
+pub(super) fn facts(certificate: &Certificate, host: &str) -> Option<CertificateFacts> {
+    let ((_, parsed), (not_before, not_after)) = (
+        parse_x509_certificate(certificate.der()).ok()?,
+        validity(certificate.der())?,
+    );
+    let issuer = parsed
+        .issuer()
+        .iter_organization()
+        .chain(parsed.issuer().iter_common_name())
+        .find_map(|name| name.as_str().ok());
+    let names = parsed
+        .subject_alternative_name()
+        .ok()
+        .flatten()
+        .into_iter()
+        .flat_map(|names| &names.value.general_names);
+    let names = names.filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some(format!("{name:.80}")),
+        _ => None,
+    });
+    Some(CertificateFacts {
+        issuer: harmless(&format!("{:.40}", issuer.unwrap_or("unnamed"))),
+        not_before,
+        not_after,
+        other_names: (!certificate.covers(host)).then(|| names.take(3).collect()),
+    })
 }
 
 #[cfg(test)]

@@ -39,6 +39,8 @@ objects! {
         id: String,
         #[serde(rename = "TLSInfo")]
         tls_info: TlsInfo,
+        version: super::Version,
+        spec: shoal_scheduler::spec::ClusterSpec,
     }
 
     pub struct ServerVersion {

@@ -29,13 +29,14 @@ mod monitoring;
 mod node;
 mod placement;
 mod service;
+mod site;
 pub mod spec;
 mod task;
 mod volume;
 
 pub use self::{
-    cluster::*, engine::*, monitoring::*, node::*, placement::*, service::*, spec::Spec, task::*,
-    volume::*,
+    cluster::*, engine::*, monitoring::*, node::*, placement::*, service::*, site::*, spec::Spec,
+    task::*, volume::*,
 };
 
 pub type Labels = BTreeMap<String, String>;

@@ -35,6 +35,8 @@ objects! {
         tasks: Vec<TaskOverview>,
         tasks_left_out: usize,
         links: Vec<Value>,
+        sites: Vec<super::Site>,
+        addresses: Vec<super::FloatingAddress>,
         alarms: Vec<String>,
         warnings: Vec<String>,
         protection: Value,

@@ -8,6 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
+use shoal_scheduler::spec::floating;
 use shoal_scheduler::{
     order::{Order, OrderError},
     spec::{ClusterSpec, UnusedSettings},
@@ -153,6 +154,14 @@ pub(crate) fn changed(current: &ClusterSpec, asked: &Value) -> Result<ClusterSpe
     if !asked["Labels"].is_object() {
         spec.labels.clone_from(&current.labels);
     }
+    // A client that replaces the labels does not mean the floating addresses. An empty list removes those.
+    for (zone, list) in current.floating_zones() {
+        spec.labels
+            .entry(format!("{}{zone}", floating::LABEL))
+            .or_insert_with(|| list.to_owned());
+    }
+    spec.labels
+        .retain(|label, list| !(label.starts_with(floating::LABEL) && list.is_empty()));
     let history = &mut spec.orchestration.task_history_retention_limit;
     *history = history.or(current.orchestration.task_history_retention_limit);
     let merged = |former: &UnusedSettings, new: UnusedSettings| {

@@ -6,4 +6,5 @@ pub(crate) mod error;
 pub(crate) mod filters;
 pub(crate) mod query;
 pub(crate) mod streams;
+pub(crate) mod unread;
 pub(crate) mod version;

@@ -32,6 +32,12 @@ pub enum Subject {
     Engine(String),
     /// The service does not stay up, or can't start.
     Service(ServiceId),
+    /// No machine of this zone holds this floating address.
+    Address(String, std::net::IpAddr),
+    /// Visitors of this URL see an error.
+    Site(String),
+    /// The certificate of this URL is near its end, or some of its tasks don't answer.
+    SiteWarning(String),
     /// The copies of the slot with this name keep failing, or are damaged.
     Copies(String),
     /// The image of the service with this name can't be copied.
@@ -179,6 +185,11 @@ impl Subject {
             (Self::Node(_), false) => "node-up",
             (Self::Service(_), true) => "service-failing",
             (Self::Service(_), false) => "service-recovered",
+            (Self::Address(..), true) => "address-down",
+            (Self::Address(..), false) => "address-up",
+            (Self::Site(_), true) => "site-broken",
+            (Self::SiteWarning(_), true) => "site-warning",
+            (Self::Site(_) | Self::SiteWarning(_), false) => "site-recovered",
             (Self::Engine(_), true) => "engine-down",
             (Self::Engine(_), false) => "engine-up",
             (Self::Disk(_), true) => "disk-full",
@@ -203,7 +214,30 @@ impl Subject {
             )
         };
         let service = |name: &str| view.services.values().find(|one| one.spec.name == name);
+        let is_served = |url: &str| {
+            let mut sites = view
+                .services
+                .values()
+                .filter(|one| one.desired_tasks > 0)
+                .flat_map(|one| one.spec.sites());
+            sites.any(|site| {
+                url.ends_with(&format!(
+                    "://{}{}",
+                    site.host,
+                    site.path.trim_end_matches('/')
+                ))
+            })
+        };
         let recovered = match self {
+            Self::Address(zone, address) => view
+                .spec
+                .floating_addresses(zone)
+                .contains(address)
+                .then(|| format!("A machine holds {address} again")),
+            Self::Site(url) => is_served(url).then(|| format!("{url} works again")),
+            Self::SiteWarning(url) => {
+                is_served(url).then(|| format!("{url} no longer needs attention"))
+            }
             Self::Copies(slot) => slot
                 .rsplit_once('.')
                 .and_then(|(name, _)| service(name)?.spec.copies())

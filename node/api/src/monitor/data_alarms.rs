@@ -1,10 +1,11 @@
 //! The alarms about data: copies and backups that fail or are damaged, and restores.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use shoal_api_types::protection::Protection;
 use shoal_scheduler::view::{ClusterView, NodeStatus, utc};
 
+use super::patience::{Failing, Patience};
 use super::{
     alarms::{Alarms, Subject},
     failures::node_name,
@@ -17,13 +18,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a restore stays among the alarms.
 const RESTORE_SHOWN_FOR: Duration = Duration::from_secs(3_600);
 
-/// The failures that are no alarms yet, each with the time at which it was first seen.
 #[derive(Default)]
-pub(super) struct DataAlarms(BTreeMap<Subject, Duration>);
+pub(super) struct DataAlarms(Patience);
 
 impl DataAlarms {
     pub(super) fn is_waiting(&self) -> bool {
-        !self.0.is_empty()
+        self.0.is_waiting()
     }
 
     pub(super) fn current(
@@ -33,14 +33,7 @@ impl DataAlarms {
         before: &Alarms,
         now: Duration,
     ) -> Alarms {
-        let (seen, mut alarms) = (std::mem::take(&mut self.0), Alarms::new());
-        for (subject, text, wait) in failures(view, protection) {
-            let since = seen.get(&subject).map_or(now, |since| now.min(*since));
-            match before.contains_key(&subject) || now - since >= wait {
-                true => drop(alarms.insert(subject, text)),
-                false => drop(self.0.insert(subject, since)),
-            }
-        }
+        let mut alarms = self.0.alarms(failures(view, protection), before, now);
         // Until there is a result, nothing is known to have recovered.
         let mut unknown = Vec::from_iter(
             protection
@@ -90,7 +83,7 @@ impl DataAlarms {
 }
 
 /// What fails now, each with how long it must last to be an alarm.
-fn failures(view: &ClusterView, protection: &Protection) -> Vec<(Subject, String, Duration)> {
+fn failures(view: &ClusterView, protection: &Protection) -> Vec<Failing> {
     let mut all = Vec::new();
     for volume in &protection.volumes {
         let slot = format!("{}.{}", volume.service, volume.slot);

@@ -93,7 +93,9 @@ fn of_slot<'a>(
     let restarts = successor.unwrap_or(task).report.restarts.max(counted);
     // A later task has succeeded, or has run until it was stopped or its machine died.
     let is_over = |later: &TaskView| match later.report.state {
-        TaskState::Complete | TaskState::Shutdown => later.report.ran_at.is_some(),
+        TaskState::Complete | TaskState::Shutdown => {
+            later.report.ran_at.is_some() || later.report.exit_code.is_some()
+        }
         state => state == TaskState::Running && !later.node_is_alive,
     };
     let is_last = !tasks
@@ -214,14 +216,19 @@ impl Failure<'_> {
             _ => format!("{slot} does not stay up: {restarts}{next}"),
         };
         let (ago, reason) = (span(now.saturating_sub(report.state_at)), self.reason());
+        // A task is created before its restart delay, so that time says nothing about its life.
+        let lived = match report.ran_at {
+            None => " during its start".to_owned(),
+            Some(at) if at == report.created_at => String::new(),
+            Some(_) => format!(", after running for {}", span(life(report))),
+        };
         let end = match report
             .exit_code
             .filter(|_| !report.error.starts_with("starting container failed"))
         {
-            Some(code) => format!(
-                "  It ended {ago} ago on {node}, after running for {}, with exit code {code}: {reason}",
-                span(life(report))
-            ),
+            Some(code) => {
+                format!("  It ended {ago} ago on {node}{lived}, with exit code {code}: {reason}")
+            }
             None => format!("  It failed {ago} ago on {node}: {reason}"),
         };
         [state, end]

@@ -13,17 +13,21 @@ pub mod failures;
 mod machine;
 mod message;
 mod notifier;
+mod patience;
 mod recorder;
+mod site_alarms;
 mod task_usage;
 pub mod timeline;
 pub mod usage;
 
+use std::collections::BTreeMap;
 use std::{path::Path, sync::Arc};
 
 use shoal_api_types::protection::DataState;
 use shoal_net::Endpoint;
 pub use shoal_options::recipient::Recipient;
 use shoal_runtime::docker::EngineClient;
+use shoal_scheduler::{floating::AddressView, sites::CertificateFacts};
 use tokio::sync::{Semaphore, watch};
 
 pub use self::{
@@ -42,6 +46,9 @@ pub struct Monitor {
     pub detail_permits: Arc<Semaphore>,
     pub observations: watch::Sender<Observations>,
     pub data: watch::Receiver<Arc<DataState>>,
+    /// The certificates that this node serves, by host.
+    pub certificates: watch::Sender<BTreeMap<String, CertificateFacts>>,
+    pub addresses: watch::Sender<Vec<AddressView>>,
 }
 
 impl Monitor {
@@ -56,6 +63,8 @@ impl Monitor {
                 endpoint,
             )),
             observations: watch::Sender::default(),
+            certificates: watch::Sender::default(),
+            addresses: watch::Sender::default(),
             data: watch::Sender::default().subscribe(),
         }
     }

@@ -7,6 +7,10 @@ use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_runtime::BoxFuture;
 use shoal_scheduler::{
+    floating::AddressView,
+    sites::{self, CertificateFacts, SiteState},
+};
+use shoal_scheduler::{
     registry::Key,
     task::{ServiceId, TaskState},
     view::ClusterView,
@@ -23,13 +27,14 @@ use super::{
     failures::node_name,
     timeline::{Entry, Timeline},
 };
+use super::{patience::Patience, site_alarms};
 
 /// The minimum pause between two views. It grows by this much for every thousand tasks.
 const PACE: Duration = Duration::from_millis(100);
 /// The alarm of a service can begin or end without any change of the view, because time has passed.
 const RECOVERY_CHECK_EVERY: Duration = Duration::from_secs(2);
 
-/// Backups become overdue, and events become old, only because time passes.
+/// Certificates expire, backups become overdue, and events become old, only because time passes.
 const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// The alarms, and what this node has counted since its agent started.
@@ -41,6 +46,7 @@ pub struct Observations {
     pub restarts: BTreeMap<ServiceId, u64>,
     /// What is wrong now.
     pub alarms: BTreeMap<Subject, String>,
+    pub(crate) sites: Vec<SiteState>,
 }
 
 /// The node that took an order, and the name of the person who gave it.
@@ -51,6 +57,8 @@ pub struct Recorder {
     pub view: watch::Receiver<Arc<ClusterView>>,
     pub timeline: Timeline,
     pub data: watch::Receiver<Arc<DataState>>,
+    pub certificates: watch::Receiver<BTreeMap<String, CertificateFacts>>,
+    pub addresses: watch::Receiver<Vec<AddressView>>,
     pub observations: watch::Sender<Observations>,
     /// Finds out which node wrote an entry of the registry.
     pub author: Box<dyn Fn(Key) -> BoxFuture<'static, Option<Author>> + Send + Sync>,
@@ -62,13 +70,22 @@ impl Recorder {
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
         let (mut places, mut alarms) = (Places::default(), self.earlier_alarms());
-        let mut of_data = DataAlarms::default();
+        let (mut of_data, mut of_sites) = (DataAlarms::default(), Patience::default());
         loop {
             let view = self.view.borrow_and_update().clone();
             let now = wall_time::now();
             let mut current = alarms::current(&view, &alarms, now);
             let protection = Protection::of(&view, &self.data.borrow(), None, now.as_secs());
             current.extend(of_data.current(&view, &protection, &alarms, now));
+            let sites = sites::states(&view, &self.certificates.borrow_and_update(), now);
+            current.extend(of_sites.alarms(
+                site_alarms::failures(&sites, &self.addresses.borrow(), &alarms),
+                &alarms,
+                now,
+            ));
+            let has_sites = !sites.is_empty();
+            self.observations
+                .send_modify(|observed| observed.sites = sites);
             let mut entries = alarm_entries(&view, &alarms, &current);
             self.count(&before, &view, &entries, &current);
             for change in changes::between(&before, &view)
@@ -84,15 +101,19 @@ impl Recorder {
                 || alarms
                     .keys()
                     .any(|subject| matches!(subject, Subject::Service(_)));
-            let limit = if may_recover || of_data.is_waiting() {
+            let limit = if may_recover || of_data.is_waiting() || of_sites.is_waiting() {
                 RECOVERY_CHECK_EVERY
-            } else if protection.schedule.is_some() || alarms.keys().any(Subject::is_event) {
+            } else if has_sites
+                || protection.schedule.is_some()
+                || alarms.keys().any(Subject::is_event)
+            {
                 CLOCK_CHECK_EVERY
             } else {
                 Duration::MAX
             };
-            if let Ok(Err(_)) = timeout(limit, self.view.changed()).await {
-                return;
+            tokio::select! {
+                changed = timeout(limit, self.view.changed()) => if let Ok(Err(_)) = changed { return },
+                Ok(()) = self.certificates.changed() => {}
             }
         }
     }

@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::needs::Need;
 use super::router;
+use crate::http::unread;
 use crate::{
     backend::{
         handle::{Handle, NodeState},
@@ -75,7 +76,9 @@ pub(super) async fn gate(
     };
     match login {
         Ok(None) => next.run(request).await,
-        Ok(Some(login)) => serve(handle, &stop, login, request).await.into_response(),
+        Ok(Some(login)) => serve(handle, &stop, login, unread::discarding(request))
+            .await
+            .into_response(),
         Err(error) => error.into_response(),
     }
 }

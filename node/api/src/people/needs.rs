@@ -109,8 +109,8 @@ fn need_of_shoal(method: &str, parts: &[&str]) -> Need {
         (
             "GET",
             [
-                "cluster" | "me" | "people" | "quotas" | "orders" | "partitions" | "voters"
-                | "zones",
+                "addresses" | "cluster" | "me" | "people" | "quotas" | "orders" | "partitions"
+                | "voters" | "zones",
             ],
         ) => Need::Nothing,
         ("GET", ["containers"]) => Need::ContainerList(ListForm::Shoal),

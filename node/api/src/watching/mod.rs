@@ -6,3 +6,5 @@ pub(crate) mod journal;
 pub(crate) mod metrics;
 pub(crate) mod overview;
 pub(crate) mod overview_object;
+
+pub(crate) mod sites;

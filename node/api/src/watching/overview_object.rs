@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use shoal_api_types::objects::{NodeOverview, NodeUsage, Overview, TaskOverview, spec};
 use shoal_host::wall_time;
 use shoal_membership::NodeId;
+use shoal_scheduler::spec::ServiceSpec;
 use shoal_scheduler::{
     task::{ServiceId, Slot, TaskState},
     view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView},
@@ -25,6 +26,7 @@ use crate::{
 /// The maximum number of tasks. Those with a problem come first.
 const TASKS_MAX: usize = 3_000;
 const LINKS_MAX: usize = 2_000;
+const RUNS_MAX: usize = 5;
 
 /// What each node uses, or why that is not known.
 pub(crate) type Usages = BTreeMap<NodeId, Result<Usage, String>>;
@@ -69,6 +71,8 @@ pub(crate) fn of(handle: &Handle, usages: &Usages) -> Value {
         tasks,
         tasks_left_out: left_out,
         links: links(&view, usages),
+        sites: super::sites::sites(handle),
+        addresses: super::sites::addresses(handle),
         alarms: Vec::from_iter(alarms.into_values()),
         warnings: view.warnings.clone(),
         protection: json!(handle.protection()),
@@ -159,6 +163,8 @@ fn service(
         "Name": service.spec.name,
         "Image": shown_image(&service.spec.container().image),
         "Mode": if mode.is_job() { "job" } else if mode.is_global() { "global" } else { "replicated" },
+        "Stack": service.spec.labels.get(ServiceSpec::STACK_LABEL),
+        "Job": mode.is_job().then(|| job(view, service)),
         "Running": running,
         "Desired": service.desired_tasks,
         "Replicas": service.spec.mode.slots(),
@@ -168,6 +174,33 @@ fn service(
         "CanRollBack": service.previous_spec_json.is_some(),
         "Conflicts": Vec::from_iter(conflicts),
     })
+}
+
+/// The schedule of a job, and its last runs that have ended.
+fn job(view: &ClusterView, service: &ServiceView) -> Value {
+    let mut ended = Vec::from_iter(
+        view.tasks
+            .values()
+            .filter(|task| task.report.service == service.id && task.report.state.is_terminal()),
+    );
+    ended.sort_by_key(|task| std::cmp::Reverse(task.report.state_at));
+    let runs = ended
+        .into_iter()
+        .take(RUNS_MAX)
+        .map(|TaskView { node, report, .. }| {
+            json!({
+                "ID": report.id.to_string(),
+                "Node": node_name(view, *node),
+                "State": report.state.as_str(),
+                "Error": shortened(&report.error),
+                "EndedAt": report.state_at.as_secs(),
+            })
+        });
+    let next = service
+        .spec
+        .schedule()
+        .and_then(|schedule| Some(schedule.show(schedule.next_after(wall_time::now().as_secs())?)));
+    json!({"Schedule": service.spec.labels.get(ServiceSpec::SCHEDULE_LABEL), "Next": next, "Runs": Vec::from_iter(runs)})
 }
 
 /// An image without its digest, unless only the digest says which version it is.

@@ -1,11 +1,13 @@
 //! Says where an app answers, where its data is, and which services depend on one machine.
 
+use std::net::IpAddr;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     time::Duration,
 };
 
+use shoal_api_types::objects::Info;
 use shoal_api_types::protection::{COPIES_LABEL, Protection};
 use shoal_client::error::CliError;
 use shoal_compose::ANONYMOUS_LABEL;
@@ -150,6 +152,7 @@ async fn entrances(
     session: &Session,
     service: &Deployed,
     cluster: &Cluster,
+    floating: &BTreeSet<IpAddr>,
 ) -> Result<Vec<String>, CliError> {
     let (name, tasks) = (&service.name, service.tasks(&session.client).await?);
     let nodes = BTreeSet::from_iter(
@@ -191,6 +194,14 @@ async fn entrances(
             PublishMode::Ingress if service.spec.is_per_zone() => lines.push(format!(
                 "  {name}\t{place}{protocol}\ton the machines of each zone that runs it"
             )),
+            PublishMode::Ingress if place.starts_with(':') && !floating.is_empty() => {
+                lines.extend(floating.iter().map(|address| {
+                    format!(
+                        "  {name}\t{}{protocol}\tand on this port of every machine",
+                        SocketAddr::new(*address, port.published_port)
+                    )
+                }))
+            }
             PublishMode::Ingress if place.starts_with(':') => {
                 lines.push(line(&cluster.me, "and on this port of every machine"))
             }
@@ -252,9 +263,18 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
         Cluster::fetch(&session.client).await?,
     );
     let (data, mut answers) = (data(&services, &cluster), Vec::new());
+    let zone = cluster.node(&cluster.me).map_or("", crate::zone::of);
+    let floating = session
+        .client
+        .get::<Info>("/info")
+        .await?
+        .swarm
+        .cluster
+        .spec
+        .floating_addresses(zone);
     let mut waiting = BTreeMap::<_, BTreeSet<&str>>::new();
     for service in &services {
-        answers.extend(entrances(session, service, &cluster).await?);
+        answers.extend(entrances(session, service, &cluster, &floating).await?);
         for task in service
             .tasks(&session.client)
             .await?

@@ -253,6 +253,10 @@ impl Asked {
                 ("POST", ["people"], _, Some(Act::Grant(grant))) => {
                     serde_json::from_slice::<Grant>(&self.body).ok()? == grant
                 }
+                ("POST", ["people"], _, Some(Act::RemoveGrant { name, .. })) => {
+                    self.parameter("replace").is_some()
+                        && serde_json::from_slice::<Grant>(&self.body).ok()?.name == name
+                }
                 ("DELETE", ["people", wanted], _, Some(Act::RemoveGrant { name, .. })) => {
                     name == *wanted || wanted.starts_with("SHA256:")
                 }

@@ -86,6 +86,9 @@ pub(crate) struct RmArgs {
     /// Names of stacks
     #[arg(required = true, value_name = "STACK")]
     stacks: Vec<String>,
+    /// Show which tasks would stop, and change nothing
+    #[arg(long)]
+    plan: bool,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -144,8 +147,10 @@ async fn services(session: &mut Session, args: ServicesArgs) -> Result<(), CliEr
 
 async fn rm(session: &mut Session, args: RmArgs) -> Result<(), CliError> {
     each(&args.stacks, async |stack: &String| {
-        remove_stack(session, stack, args.write).await
-    })
+        if !args.plan { return remove_stack(session, stack, args.write).await; }
+let services = stack_services(session, stack).await?;
+crate::plan::show(session, services.iter().map(|one| crate::plan::planned_change(Some(&one.id), None)).collect()).await?;
+session.out.line("The stack's networks, secrets and configs would be removed, too. Its volumes would stay.") })
     .await
 }
 

@@ -69,8 +69,26 @@ async fn read(output: Option<impl AsyncRead + Unpin>, lines: mpsc::Sender<String
             .ok()
             .filter(|length| *length > 0)?;
         lines
-            .send(harmless(String::from_utf8_lossy(&line).trim_end()))
+            .send(harmless(
+                anstream::adapter::strip_str(&String::from_utf8_lossy(&line))
+                    .to_string()
+                    .trim_end(),
+            ))
             .await
             .ok()?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[tokio::test]
+    async fn colours_are_removed() {
+        let (lines, mut coming) = super::mpsc::channel(1);
+        super::read(
+            Some("\x1b[1;32mINFO\x1b[0m [32m ré\x1b]0;title\x07\n".as_bytes()),
+            lines,
+        )
+        .await;
+        assert_eq!(coming.recv().await.unwrap(), "INFO [32m ré");
     }
 }

@@ -1,6 +1,7 @@
 //! `shoal user`: manages people and their grants.
 
 mod context;
+mod update;
 
 use std::{io::Read, path::PathBuf, time::Duration};
 
@@ -44,6 +45,8 @@ const LAYOUT: Layout = Layout {
 pub(crate) enum UserCommand {
     /// Give a person's key a role; repeat the command for further keys or namespaces
     Add(Box<AddArgs>),
+    /// Change the ports, websites and permits of a person
+    Update(update::UpdateArgs),
     /// List people and their grants
     #[command(visible_alias = "list")]
     Ls(ListArgs),
@@ -107,6 +110,7 @@ fn port_range(text: &str) -> Result<(u16, u16), String> {
 pub(crate) async fn run(session: &mut Session, command: UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::Add(args) => add(session, *args).await,
+        UserCommand::Update(args) => update::run(session, args).await,
         UserCommand::Ls(args) => ls(session, args).await,
         UserCommand::Rm { names, write } => remove::named(session, PATH, &names, write).await,
     }

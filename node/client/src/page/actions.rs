@@ -34,6 +34,9 @@ enum Action {
         variables: String,
         prune: bool,
     },
+    RemoveStack {
+        stack: String,
+    },
     Scale {
         service: String,
         replicas: u64,
@@ -72,6 +75,7 @@ impl Request {
                     ],
                     vec![stack.clone()],
                 ),
+                Action::RemoveStack { stack } => ("stack rm", Vec::new(), vec![stack.clone()]),
                 Action::Scale { service, replicas } => (
                     "service scale --detach",
                     Vec::new(),

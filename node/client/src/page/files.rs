@@ -18,6 +18,8 @@ const FILES: &[(&str, &[u8])] = files![
     "words.js",
     "machines.js",
     "services.js",
+    "jobs.js",
+    "sites.js",
     "network.js",
     "data.js",
     "timeline.js",

@@ -39,6 +39,13 @@ impl Stack<'_> {
             (ServiceSpec::PORT_LABEL, number("port")),
             (ServiceSpec::CERTIFICATE_LABEL, certificate),
             (ServiceSpec::ACME_LABEL, text("acme")),
+            // An empty list is refused. Without the label, it would open the site.
+            (
+                ServiceSpec::ALLOW_LABEL,
+                shoal
+                    .get("allow")
+                    .map(|_| shoal.texts_of("allow").join(",")),
+            ),
             (ServiceSpec::STOP_AFTER_LABEL, time("stop_after")),
             (ServiceSpec::REPLACE_AFTER_LABEL, time("replace_after")),
             (ServiceSpec::SINGLETON_LABEL, flag(shoal, "singleton")),

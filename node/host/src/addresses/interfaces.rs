@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, io, net::IpAddr};
 
 use futures_util::TryStreamExt;
+use ipnet::IpNet;
 use netlink_packet_route::{
     address::{AddressAttribute, AddressHeaderFlags, AddressMessage},
     link::{InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkMessage},
@@ -37,6 +38,11 @@ pub(super) struct Interface {
     pub(super) bridge: Option<u32>,
     /// The addresses that will probably stay, in the kernel's order: see [`lasting`].
     pub(super) addresses: Vec<IpAddr>,
+    /// All addresses with their prefixes, except floating ones.
+    pub(super) subnets: Vec<IpNet>,
+    pub(super) floating: Vec<IpAddr>,
+    /// Its hardware address, if it has a carrier and uses ARP.
+    pub(super) mac: Option<[u8; 6]>,
 }
 
 /// Interfaces by the kernel's index.
@@ -74,16 +80,28 @@ pub(super) async fn list(kernel: &Handle) -> io::Result<Interfaces> {
     for message in &addresses {
         if let Some(interface) = found.get_mut(&message.header.index) {
             interface.addresses.extend(lasting(message));
+            match is_floating(message) {
+                true => interface.floating.extend(own_address(message)),
+                false => interface.subnets.extend(
+                    own_address(message)
+                        .and_then(|ip| IpNet::new(ip, message.header.prefix_len).ok()),
+                ),
+            }
         }
     }
     Ok(found)
 }
 
 fn interface(link: &LinkMessage) -> Interface {
-    let mut interface = Interface::default();
+    let (mut interface, flags) = (Interface::default(), link.header.flags);
     for attribute in &link.attributes {
         match attribute {
             LinkAttribute::IfName(name) => interface.name.clone_from(name),
+            LinkAttribute::Address(mac)
+                if flags.contains(LinkFlags::LowerUp) && !flags.contains(LinkFlags::Noarp) =>
+            {
+                interface.mac = mac[..].try_into().ok()
+            }
             LinkAttribute::Controller(bridge) => interface.bridge = Some(*bridge),
             LinkAttribute::LinkInfo(infos) => interface.kind = kind(infos),
             _ => {}
@@ -117,9 +135,18 @@ fn lasting(message: &AddressMessage) -> Option<IpAddr> {
     let passing = AddressHeaderFlags::Deprecated
         | AddressHeaderFlags::Tentative
         | AddressHeaderFlags::Secondary;
-    if flags.intersects(passing) {
-        return None;
-    }
+    own_address(message).filter(|_| !flags.intersects(passing))
+}
+
+/// A floating address is deprecated, has a lifetime, and has no subnet. So the machine never chooses it as a source.
+pub(super) fn is_floating(message: &AddressMessage) -> bool {
+    let (flags, bits) = (message.header.flags, message.header.prefix_len);
+    flags.contains(AddressHeaderFlags::Deprecated)
+        && !flags.contains(AddressHeaderFlags::Permanent)
+        && own_address(message).is_some_and(|ip| IpNet::from(ip).prefix_len() == bits)
+}
+
+fn own_address(message: &AddressMessage) -> Option<IpAddr> {
     let stated = |wanted: fn(&AddressAttribute) -> Option<IpAddr>| {
         message.attributes.iter().find_map(wanted)
     };

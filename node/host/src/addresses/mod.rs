@@ -6,11 +6,15 @@
 
 mod advertise;
 mod interfaces;
+mod lans;
+mod neighbours;
 mod order;
 mod seen;
 mod source;
 mod watcher;
 
 pub use advertise::Advertise;
+pub use lans::{Lan, LanError, Lans};
+pub use neighbours::Neighbours;
 pub use seen::SeenBy;
 pub use watcher::{AddressInputs, OwnAddresses};

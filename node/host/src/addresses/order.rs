@@ -83,7 +83,7 @@ fn others(candidates: &Candidates) -> Vec<IpAddr> {
     };
     let outward = of(&|number, one| match one.kind {
         Kind::Card | Kind::Tunnel => true,
-        Kind::Bridge => leads_outward(candidates, number),
+        Kind::Bridge => leads_outward(&candidates.interfaces, number),
         Kind::Pair | Kind::Inward => false,
     });
     match outward.is_empty() {
@@ -94,8 +94,8 @@ fn others(candidates: &Candidates) -> Vec<IpAddr> {
 
 /// Whether one of this bridge's ports is a network card, as on machines that share the card with their virtual
 /// machines.
-fn leads_outward(candidates: &Candidates, bridge: u32) -> bool {
-    let mut ports = candidates.interfaces.values();
+pub(super) fn leads_outward(interfaces: &Interfaces, bridge: u32) -> bool {
+    let mut ports = interfaces.values();
     ports.any(|port| port.bridge == Some(bridge) && port.kind == Kind::Card)
 }
 
@@ -118,6 +118,7 @@ mod tests {
             kind,
             bridge: None,
             addresses: addresses.iter().map(|text| text.parse().unwrap()).collect(),
+            ..Interface::default()
         }
     }
 

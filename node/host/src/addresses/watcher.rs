@@ -3,6 +3,8 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use futures_util::StreamExt;
+use netlink_packet_route::RouteNetlinkMessage;
+use rtnetlink::packet_core::NetlinkPayload;
 use rtnetlink::{Handle, MulticastGroup, new_multicast_connection};
 use shoal_membership::Addresses;
 use tokio::{
@@ -108,28 +110,31 @@ impl OwnAddresses {
 }
 
 /// A netlink connection, with the kernel's messages about changes.
-struct Kernel {
+pub(super) struct Kernel {
     handle: Handle,
     news: Box<dyn futures_util::Stream<Item = ()> + Send + Unpin>,
 }
 
 impl Kernel {
-    fn open() -> io::Result<Self> {
+    pub(super) fn open() -> io::Result<Self> {
         let (connection, handle, news) = new_multicast_connection(&NEWS)?;
         // This task ends when the last handle is dropped.
         tokio::spawn(connection);
         Ok(Self {
             handle,
-            news: Box::new(news.map(|_| ())),
+            news: Box::new(news.filter_map(|(message, _)| {
+let is_renewal = matches!(&message.payload, NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewAddress(new)) if interfaces::is_floating(new));
+std::future::ready((!is_renewal).then_some(()))
+})),
         })
     }
 
-    fn handle(&self) -> Handle {
+    pub(super) fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
     /// Waits for a change, and until it is complete. Returns false if the connection has ended.
-    async fn changed(&mut self) -> bool {
+    pub(super) async fn changed(&mut self) -> bool {
         let is_open = self.news.next().await.is_some();
         let settled =
             async { while let Ok(Some(())) = timeout(SETTLED_AFTER, self.news.next()).await {} };

@@ -348,7 +348,9 @@ async fn take_over(
         return None;
     }
     let options = None::<InspectContainerOptions>;
-    let observed = match docker.inspect_container(&id, options).await {
+    let inspected = docker.inspect_container(&id, options).await;
+    let began_at = inspected.as_ref().ok().map(super::observed::started_at);
+    let observed = match inspected {
         Ok(inspected) => {
             let memory = launch.spec.task_template.resources.limits.memory_bytes;
             let addresses = shared.networks.shared_addresses(&inspected);
@@ -372,7 +374,9 @@ async fn take_over(
         Some(Observed::Ended(end)) => {
             // If no agent ran when the engine stopped, nobody has recorded that the container ended with it.
             let started_at = shared.engine.started_at();
-            let is_older = started_at.is_some_and(|started_at| end.at < started_at);
+            // An engine that was killed notes the end only at its next start.
+            let is_older =
+                started_at.is_some_and(|started_at| began_at.unwrap_or(end.at) < started_at);
             let is_older = is_older && !shared.facts.borrow().keeps_containers;
             let ended_with_engine = is_older && watcher::gets_successor(&launch);
             let change = shared.ends.record_end(launch.task, end, ended_with_engine);

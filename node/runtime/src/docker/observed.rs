@@ -175,6 +175,16 @@ fn is_from_before_boot(state: &ContainerState) -> bool {
     when(state.started_at.as_deref()) < boot && when(state.finished_at.as_deref()) >= boot
 }
 
+/// When a container started, since 1970.
+pub(super) fn started_at(found: &ContainerInspectResponse) -> Duration {
+    when(
+        found
+            .state
+            .as_ref()
+            .and_then(|state| state.started_at.as_deref()),
+    )
+}
+
 /// Parses a time since 1970-01-01 UTC. If it is missing or Go's zero time, returns the current time.
 fn when(text: Option<&str>) -> Duration {
     let at = text.and_then(|text| text.parse::<Timestamp>().ok());

@@ -22,6 +22,7 @@ mod contact;
 mod delays;
 pub(super) mod desired;
 mod eligible;
+mod floating;
 mod knowing;
 pub(super) mod leased;
 pub(super) mod life;

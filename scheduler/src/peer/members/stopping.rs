@@ -80,7 +80,8 @@ pub(crate) fn poll_stopping(known: &mut Knowledge, out: &mut Outbox) {
     let now = known.clock.now.monotonic;
     leave_at_once_if_nobody_stays(known);
     let has_tasks = known.tasks.own.live().next().is_some();
-    let must_stay = has_tasks || known.leased.must_stay;
+    let hands_over = known.life.is_leaving() && known.hands_address_over();
+    let must_stay = has_tasks || hands_over || known.leased.must_stay;
     let Some(stopping) = &mut known.life.stopping else {
         return;
     };

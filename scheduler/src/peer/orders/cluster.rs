@@ -1,6 +1,8 @@
 //! Orders that change the settings of the whole cluster.
 
 use super::draft::Draft;
+use super::features;
+use crate::spec::{floating, zone};
 use crate::{
     order::OrderError,
     peer::knowledge::{Desired, desired::catalog::cluster_key},
@@ -19,7 +21,26 @@ pub(super) fn draft_cluster(
         return Err(OrderError::OutOfSequence);
     }
     spec.validate()?;
+    check_addresses(desired, spec)?;
     let id = desired.registry.cluster().to_string();
     let payload = desired.json_over(&key, spec);
     Ok(Draft::one(key, payload, id))
+}
+
+/// Checks the lists of floating addresses that change. Only the machines can tell whether an address is free.
+fn check_addresses(desired: &Desired, spec: &ClusterSpec) -> Result<(), OrderError> {
+    let before = Vec::from_iter(desired.catalog.cluster_spec().floating_zones());
+    for (name, list) in spec.floating_zones().filter(|one| !before.contains(one)) {
+        features::require(desired, floating::LEVEL, "a floating address")?;
+        zone::parse(name).map_err(|error| OrderError::Zone(error.to_string()))?;
+        for (count, text) in list.split(',').enumerate() {
+            floating::parse(text).map_err(|error| OrderError::Zone(error.to_string()))?;
+            if count == floating::ADDRESSES_MAX {
+                return Err(OrderError::Zone(format!(
+                    "a zone can have at most {count} floating addresses"
+                )));
+            }
+        }
+    }
+    Ok(())
 }

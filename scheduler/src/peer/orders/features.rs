@@ -8,6 +8,9 @@ pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderEr
         _ if spec.labels.contains_key(ServiceSpec::KEEP_LABEL) => {
             (ServiceSpec::EXTRAS_LEVEL, ServiceSpec::KEEP_LABEL)
         }
+        _ if spec.labels.contains_key(ServiceSpec::ALLOW_LABEL) => {
+            (ServiceSpec::EXTRAS_LEVEL, ServiceSpec::ALLOW_LABEL)
+        }
         Some(label) => (1, label),
         None => return Ok(()),
     };

@@ -71,7 +71,12 @@ pub(super) fn draft_grant(
             "this cluster is locked, and a certificate can't sign orders: give the person --key, or the role viewer",
         );
     }
-    for (_, other, _) in grants.live() {
+    let mut acts = Vec::new();
+    for (id, other, _) in grants.live() {
+        if grant.only_changes_extras_of(other) {
+            acts.push(end_of(known, id, other));
+            continue;
+        }
         if other.key == grant.key && other.name != grant.name {
             return refused(format!("this key belongs to {} already", other.name));
         }
@@ -93,7 +98,8 @@ pub(super) fn draft_grant(
     let warning = grant
         .namespace()
         .and_then(|name| taken_over(&known.desired, name));
-    let mut draft = draft_acts(known, by, [Act::Grant(grant.clone())], &grant.name);
+    acts.push(Act::Grant(grant.clone()));
+    let mut draft = draft_acts(known, by, acts, &grant.name);
     draft.warnings.extend(warning);
     Ok(draft)
 }
@@ -119,6 +125,17 @@ fn taken_over(desired: &Desired, name: &str) -> Option<String> {
             found.join(", ")
         )
     })
+}
+
+fn end_of(known: &Knowledge, id: GrantId, grant: &Grant) -> Act {
+    Act::RemoveGrant {
+        name: grant.name.clone(),
+        grant: Ids([id].into()),
+        kept: Ids(known
+            .desired
+            .registry
+            .orders_to_keep(|grant| grant == Some(id))),
+    }
 }
 
 pub(super) fn draft_removal(
@@ -148,11 +165,9 @@ pub(super) fn draft_removal(
             "after removing {name}, no admin with an SSH key would be left: add another admin first"
         ));
     }
-    let ends = ending.iter().map(|(id, grant, _)| Act::RemoveGrant {
-        name: grant.name.clone(),
-        grant: Ids([*id].into()),
-        kept: Ids(registry.orders_to_keep(|grant| grant == Some(*id))),
-    });
+    let ends = ending
+        .iter()
+        .map(|(id, grant, _)| end_of(known, *id, grant));
     let mut ends: Vec<Act> = ends.collect();
     // If admins remove themselves, the signing grant is removed last. Its removal lists the other removals as kept.
     if let Some(own) = ending.iter().position(|(id, _, _)| Some(*id) == by) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::spec::is_public_name;
 use crate::{
     order::OrderError,
     peer::knowledge::Desired,
@@ -75,6 +76,7 @@ pub(super) fn warnings(
     warnings.extend(taken);
     warnings.extend(unsuitable_names(desired, spec));
     warnings.extend(first_private(desired, spec));
+    warnings.extend(open_to_strangers(spec));
     warnings
 }
 
@@ -145,6 +147,24 @@ fn first_private(desired: &Desired, spec: &ServiceSpec) -> Option<String> {
 fn private(spec: &ServiceSpec) -> Option<Site> {
     let mut sites = spec.sites().into_iter();
     sites.find(|site| site.host.contains('.') && Issuer::of(&site.host, spec) == Issuer::Own)
+}
+
+/// Warns if strangers can reach a site that seems to be private.
+fn open_to_strangers(spec: &ServiceSpec) -> Option<String> {
+    let name = &spec.name;
+    let Some(allowed) = spec.allowed_visitors() else {
+        let host = spec
+            .sites()
+            .into_iter()
+            .find(|site| !is_public_name(&site.host))?
+            .host;
+        return Some(format!(
+            "service {name}: strangers can visit {host} if port 80 or 443 is open to the internet. To keep them out, add `allow: private` under x-shoal, or the label shoal.allow=private"
+        ));
+    };
+    let is_limited = allowed.iter().all(|range| range.prefix_len() > 0);
+    (is_limited && !spec.ports().is_empty())
+        .then(|| format!("service {name}: `allow` guards its sites, but not its published ports"))
 }
 
 #[cfg(test)]

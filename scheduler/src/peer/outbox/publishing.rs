@@ -33,6 +33,7 @@ pub(crate) struct Publisher {
     ports: bool,
     guests: bool,
     moves: bool,
+    claims: bool,
     last: Option<Duration>,
     /// Topics on which this node has more to report than one record can hold. Other nodes don't see everything then.
     is_beyond: BTreeSet<Topic>,
@@ -49,9 +50,10 @@ impl Publisher {
             apart: false,
             // Without a record, other nodes assume that this node can listen on all published ports.
             ports: false,
-            // Without a record, other nodes assume that there are none of these two.
+            // Without a record, other nodes assume that there are none of these.
             guests: false,
             moves: false,
+            claims: false,
             last: None,
             is_beyond: BTreeSet::new(),
         }
@@ -70,6 +72,10 @@ impl Publisher {
         self.last = None;
     }
 
+    pub(crate) fn claims_changed(&mut self) {
+        self.claims = true;
+    }
+
     pub(crate) fn apart_changed(&mut self) {
         self.apart = true;
     }
@@ -81,7 +87,8 @@ impl Publisher {
             || self.apart
             || self.ports
             || self.guests
-            || self.moves;
+            || self.moves
+            || self.claims;
         is_due.then(|| {
             self.last
                 .map_or(Duration::ZERO, |at| at.saturating_add(PACE))
@@ -99,6 +106,7 @@ impl Outbox {
             ports: !nodes.ports.is_empty(),
             guests: !nodes.guests.is_empty(),
             moves: !nodes.moves.is_empty(),
+            claims: !nodes.claims.is_empty(),
             ..Publisher::all()
         };
     }
@@ -153,6 +161,9 @@ impl Outbox {
         }
         if std::mem::take(&mut self.publisher.guests) {
             self.publish(known, Topic::GUESTS, codec::encode(&known.nodes.guests));
+        }
+        if std::mem::take(&mut self.publisher.claims) {
+            self.publish(known, Topic::FLOATING, codec::encode(&known.nodes.claims));
         }
         if std::mem::take(&mut self.publisher.moves) {
             self.publish(known, Topic::MOVES, codec::encode(&known.nodes.moves));

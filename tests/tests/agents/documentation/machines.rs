@@ -112,7 +112,9 @@ impl Machines {
     pub(crate) fn run(&mut self, places: &Places, commands: &str, block: &str) {
         self.set_power(places);
         for machine in &places.at {
-            let commands = commands.replace("TOKEN", &self.token);
+            let commands = commands
+                .replace("TOKEN", &self.token)
+                .replace("192.168.1.200", &self.lab.address(200));
             let said = self.run_on(*machine, &commands);
             if said.status != 0 {
                 let tasks = self.run_on(

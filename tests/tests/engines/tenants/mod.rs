@@ -188,6 +188,46 @@ fn a_locked_cluster_serves_only_people(scene: &Scene<'_>) {
         .refused(&["no admin"]);
 }
 
+fn a_grant_changes_in_place(scene: &Scene<'_>) {
+    let (admin, bob) = (&scene.admin, &scene.bob);
+    let publish = "shoal service update -d --publish-add 8301:80 --label-add shoal.host=bob --label-add shoal.allow=private site_shell";
+    scene
+        .by(bob, publish)
+        .refused(&["may not publish port 8301"]);
+    scene
+        .by(bob, "shoal user update bob --ports-add 8301")
+        .refused(&["admin"]);
+    scene.by(admin, "shoal quota set blog --ports 2; shoal user update bob --ports-add 8301-8303 --site-add bob; shoal user update bob --ports-rm 8302").ok();
+    scene.wait_for(
+        bob,
+        "shoal user ls --format {{.Extras}}",
+        "port 8201, port 8301, port 8303, bob",
+    );
+    scene.by(bob, publish).ok();
+    scene.wait_for(
+        bob,
+        "shoal site ls --format '{{.URL}} {{.Service}} {{.State}}'",
+        "http://bob site_shell broken",
+    );
+    scene.wait_for(&scene.eve, "shoal site ls -q", "");
+    let address = scene.lab.address(200);
+    scene
+        .by(bob, &format!("shoal address add {address}"))
+        .refused(&["admin"]);
+    scene
+        .by(
+            admin,
+            &format!("shoal address add {address}; shoal address rm {address}"),
+        )
+        .ok();
+    let build = "mkdir -p big; head -c 30000000 /dev/urandom >big/file; echo 'FROM scratch' >big/Dockerfile; docker build big";
+    let said = scene.by(bob, build);
+    assert!(
+        said.err.contains("container engine") && !said.err.contains("broken pipe"),
+        "{said:?}"
+    );
+}
+
 #[test]
 fn two_tenants_share_a_cluster_and_an_attacker_among_them_stays_in_her_namespace() {
     if !has_programs(&["ssh-keygen", "curl"]) {
@@ -218,6 +258,7 @@ fn two_tenants_share_a_cluster_and_an_attacker_among_them_stays_in_her_namespace
     remote::by_tls(&scene);
     a_locked_cluster_serves_only_people(&scene);
     remote::tls_only_reads_while_locked(&scene);
+    a_grant_changes_in_place(&scene);
 
     let removal = "docker stack rm site >/dev/null; docker network rm main 2>/dev/null || true";
     scene.by(&scene.eve, removal).ok();

@@ -88,3 +88,14 @@ fn a_worker_can_not_report_failures_of_a_service_that_it_does_not_run() {
         .for_each(|node| node.is_demoted = true);
     assert!(all(&view, SECOND * 110).is_empty());
 }
+
+#[test]
+fn the_restart_delay_is_no_part_of_a_life() {
+    let (mut view, now) = (crashed(|_| ()), SECOND * 110);
+    Arc::make_mut(&mut view.tasks.values_mut().next().unwrap().report).ran_at = None;
+    let [_, end] = all(&view, now).pop_first().unwrap().1.lines(&view, now);
+    assert!(
+        end.contains("on pi during its start, with exit code 127"),
+        "{end}"
+    );
+}

@@ -4,6 +4,7 @@
 
 mod data;
 mod services;
+mod sites;
 mod text;
 
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub(crate) async fn all(State(handle): State<Handle>) -> Response {
     registry(&mut text, &handle, &view).await;
     services::add(&mut text, &handle, &view, &reading);
     data::add(&mut text, &view, &handle.protection());
+    sites::add(&mut text, &handle);
     machine(&mut text, &reading.usage);
     (
         [(

@@ -12,6 +12,7 @@ use bincode::Decode;
 use shoal_membership::{Addresses, Member, Membership, NodeId, Now, codec};
 
 use super::{Clock, Desired};
+use crate::floating::Claim;
 use crate::{
     gossip::Heartbeat,
     observed::{
@@ -48,6 +49,8 @@ pub(crate) struct Nodes {
     pub(crate) ports: Vec<PortTrouble>,
     /// The containers that people run by hand on this machine's shared networks.
     pub(crate) guests: Vec<Guest>,
+    /// How this machine stands to the floating addresses of its zone.
+    pub(crate) claims: Vec<Claim>,
     /// The data that this node moves to other nodes.
     pub(crate) moves: Vec<MoveReport>,
 }
@@ -85,6 +88,7 @@ impl Nodes {
             observed: Observed::default(),
             ports: Vec::new(),
             guests: Vec::new(),
+            claims: Vec::new(),
             moves: Vec::new(),
         }
     }

@@ -1,0 +1,172 @@
+//! Finds the interface on whose LAN a floating address is, and gives it that address for a while.
+
+use std::{io, net::IpAddr, time::Duration};
+
+use ipnet::IpNet;
+use netlink_packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
+use rtnetlink::{AddressAddRequest, Handle};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{
+    interfaces::{self, Interfaces, Kind},
+    order::leads_outward,
+    watcher::Kernel,
+};
+
+/// Why this machine can't hold an address.
+#[derive(Debug, thiserror::Error)]
+pub enum LanError {
+    /// No interface with a carrier has the address in its subnet.
+    #[error("it is on none of this machine's LANs")]
+    Absent,
+    /// The machine has the address anyway.
+    #[error("it is the machine's own address")]
+    Own,
+    /// It stands for this whole subnet.
+    #[error("it is the network or broadcast address of {0}")]
+    Reserved(IpNet),
+    /// The kernel has refused.
+    #[error("the agent can't use it: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// An interface that leads to a LAN.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lan {
+    pub(super) index: u32,
+    /// Its name.
+    pub name: String,
+    /// Its hardware address.
+    pub mac: [u8; 6],
+}
+
+/// The interfaces of this machine, kept up to date.
+pub struct Lans {
+    kernel: Handle,
+    interfaces: watch::Receiver<Interfaces>,
+    _following: AbortOnDropHandle<()>,
+}
+
+impl Lans {
+    /// Reads the interfaces.
+    ///
+    /// # Errors
+    /// If the kernel does not answer.
+    pub async fn watch() -> io::Result<Self> {
+        let mut news = Kernel::open()?;
+        let kernel = news.handle();
+        let (sender, interfaces) = watch::channel(interfaces::list(&kernel).await?);
+        let following = tokio::spawn(async move {
+            while news.changed().await
+                && let Ok(all) = interfaces::list(&news.handle()).await
+            {
+                sender.send_replace(all);
+            }
+        });
+        Ok(Self {
+            kernel,
+            interfaces,
+            _following: AbortOnDropHandle::new(following),
+        })
+    }
+
+    /// Waits until the interfaces may have changed. Safe to cancel.
+    ///
+    /// # Errors
+    /// If the kernel no longer answers.
+    pub async fn changed(&mut self) -> io::Result<()> {
+        self.interfaces.changed().await.map_err(io::Error::other)
+    }
+
+    /// The interface for an address. A cable has priority over Wi-Fi.
+    ///
+    /// # Errors
+    /// If there is none, or the address can't float.
+    pub fn find(&self, address: IpAddr) -> Result<Lan, LanError> {
+        let all = self.interfaces.borrow();
+        if all
+            .values()
+            .flat_map(|one| &one.subnets)
+            .any(|own| own.addr() == address)
+        {
+            return Err(LanError::Own);
+        }
+        let outward = all.iter().filter(|(index, one)| {
+            matches!(one.kind, Kind::Card | Kind::Pair)
+                || one.kind == Kind::Bridge && leads_outward(&all, **index)
+        });
+        let lans = outward.filter_map(|(index, one)| {
+            let subnet = one
+                .subnets
+                .iter()
+                .find(|subnet| subnet.contains(&address))?;
+            Some((
+                Lan {
+                    index: *index,
+                    name: one.name.clone(),
+                    mac: one.mac?,
+                },
+                subnet.trunc(),
+            ))
+        });
+        let (lan, subnet) = lans
+            .min_by_key(|(lan, _)| lan.name.starts_with("wl"))
+            .ok_or(LanError::Absent)?;
+        if [subnet.network(), subnet.broadcast()].contains(&address) {
+            Err(LanError::Reserved(subnet))
+        } else {
+            Ok(lan)
+        }
+    }
+
+    /// Whether an interface had a floating address when the interfaces were last read.
+    pub fn has(&self, lan: &Lan, address: IpAddr) -> bool {
+        self.interfaces
+            .borrow()
+            .get(&lan.index)
+            .is_some_and(|one| one.floating.contains(&address))
+    }
+
+    /// Whether a card is this machine's. Linux answers for an address on each card that is on its LAN.
+    pub fn is_own(&self, mac: [u8; 6]) -> bool {
+        self.interfaces
+            .borrow()
+            .values()
+            .any(|one| one.mac == Some(mac))
+    }
+
+    fn request(&self, lan: &Lan, address: IpAddr) -> AddressAddRequest {
+        let mut request =
+            self.kernel
+                .address()
+                .add(lan.index, address, IpNet::from(address).prefix_len());
+        // The library would make the address its own broadcast address.
+        request
+            .message_mut()
+            .attributes
+            .retain(|one| !matches!(one, AddressAttribute::Broadcast(_)));
+        request
+    }
+
+    /// Gives an interface an address, which the kernel drops after this time.
+    ///
+    /// # Errors
+    /// If the kernel refuses.
+    pub async fn hold(&self, lan: &Lan, address: IpAddr, lifetime: Duration) -> io::Result<()> {
+        let (mut request, mut times) = (self.request(lan, address).replace(), CacheInfo::default());
+        times.ifa_valid = lifetime.as_secs().try_into().map_err(io::Error::other)?;
+        request.message_mut().attributes.extend([
+            AddressAttribute::CacheInfo(times),
+            AddressAttribute::Flags(AddressFlags::Nodad | AddressFlags::Noprefixroute),
+        ]);
+        request.execute().await.map_err(io::Error::other)
+    }
+
+    /// Takes the address from the interface.
+    pub async fn release(&self, lan: &Lan, address: IpAddr) {
+        let message = self.request(lan, address).message_mut().clone();
+        // After an error, the address is gone already, or will expire.
+        let _ = self.kernel.address().del(message).execute().await;
+    }
+}
