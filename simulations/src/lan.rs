@@ -115,7 +115,13 @@ impl Lan {
             .peer
             .as_mut()
             .filter(|_| machine.frozen_until <= now)?;
-        let advice = peer.floating_advice().remove(&self.address)?;
+        let Some(advice) = peer.floating_advice().remove(&self.address) else {
+            if card.keeper.take().is_some() {
+                card.held_until = now;
+            }
+            peer.report_claims(Vec::new());
+            return None;
+        };
         peer.zone_of(&peer.me()).clone_into(&mut card.zone);
         let (mut keeper, first) = match card.keeper.take() {
             Some((life, keeper)) if life == machine.life => (keeper, None),

@@ -17,11 +17,23 @@ use crate::ciphers::{has_fast_aes, provider};
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// The text has no certificate or no key, or is not PEM.
-    #[error("it must have a certificate chain and its private key as PEM: {0}")]
+    #[error("it must have a certificate chain and its private key as PEM, without a password: {0}")]
     Pem(#[from] pem::Error),
     /// The key has an unknown form, or belongs to another certificate.
-    #[error("its private key can't be used: {0}")]
+    #[error("{}", explained(.0))]
     Key(#[from] rustls::Error),
+}
+
+fn explained(error: &rustls::Error) -> String {
+    match error {
+        rustls::Error::InconsistentKeys(_) => {
+            "its private key does not belong to its first certificate".to_owned()
+        }
+        rustls::Error::InvalidCertificate(_) => {
+            "its first certificate is not in the format X.509 version 3".to_owned()
+        }
+        _ => format!("its private key can't be used: {error}"),
+    }
 }
 
 /// A certificate chain with its private key. Its key can't be printed.
@@ -45,10 +57,9 @@ impl Certificate {
         Ok(Self(Arc::new(key)))
     }
 
-    /// The certificate of the host itself, in DER.
-    #[must_use]
-    pub fn der(&self) -> &[u8] {
-        self.0.cert.first().map_or(&[], |own| own)
+    /// The certificates in DER, that of the host first.
+    pub fn chain(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.cert.iter().map(AsRef::as_ref)
     }
 
     /// Whether one of its names is this host, by the rules of browsers.

@@ -8,7 +8,10 @@ use std::{net::IpAddr, time::Duration};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use shoal_api_types::objects::{FloatingAddress, Info, Node};
-use shoal_client::{error::CliError, query::Target};
+use shoal_client::{
+    error::{CliError, each},
+    query::Target,
+};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::spec::{floating, zone};
 use tokio::time::{Instant, sleep};
@@ -76,24 +79,24 @@ pub(crate) async fn run(session: &mut Session, command: AddressCommand) -> Resul
         .iter()
         .find(|node| node.id == info.swarm.node_id)
         .map_or(zone::DEFAULT, super::zone::of);
-    for address in args.addresses {
+    each(&args.addresses, async |&address: &IpAddr| {
         let entry = Entry {
             zone: args.zone.as_deref().unwrap_or(own),
             address,
             write: args.write,
         };
         if is_new {
-            entry.add(session, &nodes).await?;
+            entry.add(session, &nodes).await
         } else if entry.set(session, false).await? {
-            session.out.line(&address.to_string())?;
+            session.out.line(&address.to_string())
         } else {
-            return Err(CliError::failed(format!(
+            Err(CliError::failed(format!(
                 "zone {} has no floating address {address}: see shoal address ls",
                 entry.zone
-            )));
+            )))
         }
-    }
-    Ok(())
+    })
+    .await
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {

@@ -16,7 +16,7 @@ const LAYOUT: Layout = Layout {
         ("Service", "SERVICE"),
         ("State", "STATE"),
         ("Answers", "ANSWERS"),
-        ("Certificate", "CERTIFICATE"),
+        ("Certificate", "CERTIFICATE BY"),
         ("Expires", "EXPIRES"),
         ("Allow", "ALLOW"),
         ("Error", "ERROR"),

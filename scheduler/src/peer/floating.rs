@@ -70,11 +70,30 @@ impl Peer {
                 known.desired.name_for_people(node),
                 claim.reason
             )),
-            (Some((_, claim)), None) => Some(claim.reason.clone()),
+            (Some((_, claim)), None) => {
+                let last = nodes.iter().find(|node| {
+                    known
+                        .claim_of(**node, address)
+                        .is_some_and(|claim| claim.standing.holds())
+                });
+                Some(last.map_or_else(
+                    || claim.reason.clone(),
+                    |node| {
+                        format!(
+                            "either {} still has it while its agent does not answer, or {}",
+                            known.desired.name_for_people(node),
+                            claim.reason
+                        )
+                    },
+                ))
+            }
             (None, None) if known.desired.catalog.uses_zones() => Some(format!(
                 "it is on the LAN of no running machine of zone {zone}"
             )),
-            (None, None) => Some("it is on the LAN of no running machine".to_owned()),
+            (None, None) => Some(
+                "it is on the LAN of no running machine. `shoal node ls` shows their addresses"
+                    .to_owned(),
+            ),
         };
         AddressView {
             address,

@@ -21,4 +21,4 @@ pub use issuer::{Issuer, issuers};
 pub use secret::{SiteSecret, account, authority, certificate};
 pub use state::{Answer, CertificateFacts, Health, SiteState, states};
 pub(crate) use troubles::port_taken;
-pub use troubles::{awaited, troubles};
+pub use troubles::{awaited, troubles, unanswered};

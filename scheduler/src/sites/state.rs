@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Issuer, issuers,
-    troubles::{closed, uncertified},
+    troubles::{closed, unanswered, uncertified},
 };
 use crate::{
     spec::{ServiceSpec, Site},
@@ -26,8 +26,10 @@ pub struct CertificateFacts {
     pub issuer: String,
     /// When it begins.
     pub not_before: Duration,
-    /// When it expires.
+    /// When it expires, or the certificate of its authority that comes with it.
     pub not_after: Duration,
+    /// Whether its key usage lets a server use it.
+    pub is_for_servers: bool,
     /// Its names, if none of them covers the host.
     pub other_names: Option<Vec<String>>,
 }
@@ -95,6 +97,10 @@ impl CertificateFacts {
             Some(names) => (
                 Health::Broken,
                 format!("is for another name: {}", harmless(&names.join(", "))),
+            ),
+            None if !self.is_for_servers => (
+                Health::Broken,
+                "is not for servers (extendedKeyUsage)".to_owned(),
             ),
             None if now >= self.not_after => (
                 Health::Broken,
@@ -179,21 +185,20 @@ pub fn states(
 
 /// Each node asks its own tasks, and reports if none of them answers.
 fn answer(view: &ClusterView, service: &ServiceView) -> (Answer, Option<(Health, String)>) {
-    let id = service.id.to_string();
     let running = view.tasks.values().filter(|task| {
         task.report.service == service.id
             && task.node_is_alive
-            && task.report.state == TaskState::Running
+            && [task.report.state, task.report.desired] == [TaskState::Running; 2]
     });
     let nodes = running
         .filter_map(|task| view.nodes.get(&task.node))
         .filter(|node| service.spec.is_per_zone() || node.may_use(service.id));
     let reports = Vec::from_iter(nodes.map(|node| {
-        let trouble = node
-            .port_troubles
-            .iter()
-            .find(|trouble| trouble.site == id)?;
-        Some(format!("on {}, {:.300}", node.hostname, trouble.words))
+        Some(format!(
+            "on {}, {:.300}",
+            node.hostname,
+            unanswered(node, service)?
+        ))
     }));
     let has_answer = reports.contains(&None);
     match reports.into_iter().flatten().next() {

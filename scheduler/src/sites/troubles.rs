@@ -128,3 +128,12 @@ pub(super) fn uncertified<'a>(view: &'a ClusterView, host: &str) -> Option<&'a s
         .find(|one| one.site == host && !one.words.starts_with(FAULT))
         .map(|one| one.words.as_str())
 }
+
+/// Why the tasks of a service on a node don't answer its sites.
+#[must_use]
+pub fn unanswered<'a>(node: &'a NodeView, service: &ServiceView) -> Option<&'a str> {
+    node.port_troubles
+        .iter()
+        .find(|trouble| trouble.site == service.id.to_string())
+        .map(|trouble| trouble.words.as_str())
+}

@@ -55,7 +55,8 @@ impl ServiceSpec {
         let read = self.read_label(Self::ALLOW_LABEL, |list| match parse(list) {
             None => Err(format!("write private, all, or up to {ENTRIES_MAX} addresses and ranges such as 192.168.1.0/24")),
             Some(_) if self.sites().is_empty() => Err("it guards only websites, and this service has no host".to_owned()),
-            Some(_) => Ok(()),
+            // `192.168.1.0/2` is a typo that would admit a quarter of the internet.
+Some(ranges) => ranges.iter().find(|range| **range != range.trunc()).map_or(Ok(()), |range| Err(format!("{range} would allow all of {}. If you mean that, write it so", range.trunc()))),
         });
         read.map(drop)
     }

@@ -14,7 +14,7 @@ pub const ADDRESSES_MAX: usize = 16;
 /// A text that can't be a floating address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} can't be a floating address: write one free address of your LAN, such as 192.168.1.200"
+    "{0:?} can't be a floating address: write one free address of your LAN without a prefix length, such as 192.168.1.200"
 )]
 pub struct InvalidAddress(String);
 

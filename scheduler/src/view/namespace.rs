@@ -1,5 +1,6 @@
 //! The cluster as the people in one namespace see it.
 
+use std::collections::BTreeSet;
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::Value;
@@ -36,6 +37,14 @@ impl ClusterView {
             .iter()
             .filter(|(_, one)| is_inside(&one.spec.name));
         let has = |id| services.contains_key(&id);
+        let own = self.services.values().filter(|one| has(one.id));
+        let sites = BTreeSet::from_iter(own.flat_map(|one| {
+            one.spec
+                .sites()
+                .into_iter()
+                .map(|site| site.host)
+                .chain([one.id.to_string()])
+        }));
         let mut pending = Vec::from_iter(
             self.pending
                 .iter()
@@ -50,7 +59,7 @@ impl ClusterView {
             nodes: self
                 .nodes
                 .iter()
-                .map(|(id, one)| (*id, node(one, has)))
+                .map(|(id, one)| (*id, node(one, has, &sites)))
                 .collect(),
             networks: networks
                 .map(|(id, one)| (*id, network(one, name)))
@@ -139,10 +148,19 @@ fn files(all: &BTreeMap<FileId, FileView>, name: &str) -> BTreeMap<FileId, FileV
         .collect()
 }
 
-fn node(full: &NodeView, has: impl Fn(crate::task::ServiceId) -> bool) -> NodeView {
+fn node(
+    full: &NodeView,
+    has: impl Fn(crate::task::ServiceId) -> bool,
+    sites: &BTreeSet<String>,
+) -> NodeView {
     let mut node = NodeView {
         guests: Vec::new(),
-        port_troubles: Vec::new(),
+        port_troubles: full
+            .port_troubles
+            .iter()
+            .filter(|one| sites.contains(&one.site))
+            .cloned()
+            .collect(),
         ..full.clone()
     };
     node.placed.retain(|service| has(*service));

@@ -217,3 +217,13 @@ fn wrong_addresses_and_older_nodes_are_refused() {
             .contains("upgrade n2")
     );
 }
+
+#[test]
+fn a_removed_node_lets_go_at_once() {
+    let mut home = Home::of(3, 1);
+    let first = home.holder_after(4);
+    let node = home.world.machines[first].id();
+    home.world
+        .order((first + 1) % 3, Order::RemoveNode { node, force: true });
+    assert_ne!(home.holder_after(5), first);
+}

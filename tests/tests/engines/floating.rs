@@ -164,6 +164,14 @@ fn ipv6_floats_too(lab: &Lab) {
     }
 }
 
+/// Like Wi-Fi beside a cable: the card still answers ARP, but the machine's route leads into the dead one.
+fn a_dead_route_disqualifies(lab: &Lab, address: &str) {
+    let holder = at_rest(lab, address);
+    on(lab, holder, &format!("ip link add dead up type veth; ip address add {}/24 dev dead noprefixroute; ip route prepend {}/24 dev dead", lab.address(50), lab.address(0))).ok();
+    lab.holder(address, &others(holder));
+    on(lab, holder, "ip link delete dead").ok();
+}
+
 #[test]
 fn an_address_follows_the_living_machines_down_to_the_last() {
     let Some(_turn) = Turn::take() else { return };
@@ -185,6 +193,7 @@ services:
     answers(address);
     a_drain_refuses_no_connection(lab, address);
     ipv6_floats_too(lab);
+    a_dead_route_disqualifies(lab, address);
 
     let first = at_rest(lab, address);
     act(lab, "agent", first);

@@ -41,6 +41,17 @@ fn broken_sites_are_a_warning_a_metric_and_an_alarm() {
             &format!("host: {name}.example.org, certificate: {name}"),
         );
     }
+    certify(
+        lab,
+        "client",
+        "client.example.org' -addext 'extendedKeyUsage=clientAuth",
+        90,
+    );
+    stack += &service(
+        "client",
+        SERVE,
+        "host: client.example.org, certificate: client",
+    );
     stack += &service(
         "deaf",
         SERVE,
@@ -69,6 +80,7 @@ fn broken_sites_are_a_warning_a_metric_and_an_alarm() {
         "deaf.example.org broken no",
         "does not listen on port 81",
         "answers with status 503",
+        "is not for servers",
     ] {
         soon_says(lab, 2, list, line);
     }
@@ -112,7 +124,7 @@ fn allow_judges_a_visitor_by_its_connection_alone() {
         return;
     };
     let lab = turn.lab();
-    for wrong in ["[]", "privat", "''"] {
+    for wrong in ["[]", "privat", "null", "192.168.1.0/2", "''"] {
         deploy(
             lab,
             1,

@@ -151,7 +151,10 @@ mod tests {
             });
             ports.collect::<Vec<_>>()
         };
-        let sites = [("a.org".to_owned(), "not checked".to_owned())].into();
+        let sites = SiteTroubles {
+            certificates: [("a.org".to_owned(), "not checked".to_owned())].into(),
+            ..Default::default()
+        };
         let none = LocalNetworks::default();
         let told = troubles("", &closed(200), &sites, &none);
         assert_eq!(told.len(), PORTS_MAX);
@@ -174,7 +177,7 @@ mod tests {
             protocol: Protocol::Tcp,
             reason: "taken".into(),
         }];
-        let (sites, none) = (SiteTroubles::new(), LocalNetworks::default());
+        let (sites, none) = (SiteTroubles::default(), LocalNetworks::default());
         let told = troubles("no space left", &closed, &sites, &none);
         assert!(told[0].is_of_disk() && !told[0].is_of_port());
         assert!(told[0].words.ends_with("no space left"));
@@ -198,7 +201,7 @@ mod tests {
             networks: [(network.id, network)].into(),
             ..LocalNetworks::default()
         };
-        let told = troubles("", &[], &SiteTroubles::new(), &local);
+        let told = troubles("", &[], &SiteTroubles::default(), &local);
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].network, Some(NetworkId(1)));
         assert_eq!(told[0].words, "the range is not free");

@@ -17,10 +17,15 @@ pub(super) fn validity(der: &[u8]) -> Option<(Duration, Duration)> {
 
 /// What a certificate says. `None`: it can't be read.
 pub(super) fn facts(certificate: &Certificate, host: &str) -> Option<CertificateFacts> {
-    let ((_, parsed), (not_before, not_after)) = (
-        parse_x509_certificate(certificate.der()).ok()?,
-        validity(certificate.der())?,
-    );
+    let own = certificate.chain().next()?;
+    let ((_, parsed), (not_before, not_after)) =
+        (parse_x509_certificate(own).ok()?, validity(own)?);
+    // Browsers often know another way from there to a root, so the rest of the chain may be outdated.
+    let not_after = certificate
+        .chain()
+        .nth(1)
+        .and_then(validity)
+        .map_or(not_after, |(_, end)| end.min(not_after));
     let issuer = parsed
         .issuer()
         .iter_organization()
@@ -40,6 +45,11 @@ pub(super) fn facts(certificate: &Certificate, host: &str) -> Option<Certificate
         issuer: harmless(&format!("{:.40}", issuer.unwrap_or("unnamed"))),
         not_before,
         not_after,
+        is_for_servers: parsed
+            .extended_key_usage()
+            .ok()
+            .flatten()
+            .is_none_or(|usage| usage.value.server_auth || usage.value.any),
         other_names: (!certificate.covers(host)).then(|| names.take(3).collect()),
     })
 }

@@ -201,6 +201,9 @@ impl Failure<'_> {
                 span(at - now + Duration::from_millis(999))
             ),
             Some(_) => "; next try now".to_owned(),
+            None if self.has_given_up() && self.service.spec.schedule().is_some() => {
+                "; it runs again by its schedule".to_owned()
+            }
             None if self.has_given_up() => "; its restart policy allows no more tries".to_owned(),
             None if self.successor.is_some() => "; a new task has started".to_owned(),
             None => String::new(),

@@ -20,6 +20,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use super::site_alarms::SiteAlarms;
 use super::{
     alarms::{self, Alarms, Subject},
     changes::{self, Change, Places},
@@ -27,7 +28,6 @@ use super::{
     failures::node_name,
     timeline::{Entry, Timeline},
 };
-use super::{patience::Patience, site_alarms};
 
 /// The minimum pause between two views. It grows by this much for every thousand tasks.
 const PACE: Duration = Duration::from_millis(100);
@@ -70,7 +70,7 @@ impl Recorder {
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
         let (mut places, mut alarms) = (Places::default(), self.earlier_alarms());
-        let (mut of_data, mut of_sites) = (DataAlarms::default(), Patience::default());
+        let (mut of_data, mut of_sites) = (DataAlarms::default(), SiteAlarms::default());
         loop {
             let view = self.view.borrow_and_update().clone();
             let now = wall_time::now();
@@ -78,11 +78,7 @@ impl Recorder {
             let protection = Protection::of(&view, &self.data.borrow(), None, now.as_secs());
             current.extend(of_data.current(&view, &protection, &alarms, now));
             let sites = sites::states(&view, &self.certificates.borrow_and_update(), now);
-            current.extend(of_sites.alarms(
-                site_alarms::failures(&sites, &self.addresses.borrow(), &alarms),
-                &alarms,
-                now,
-            ));
+            current.extend(of_sites.current(&sites, &self.addresses.borrow(), &alarms, now));
             let has_sites = !sites.is_empty();
             self.observations
                 .send_modify(|observed| observed.sites = sites);

@@ -10,7 +10,7 @@ use shoal_scheduler::{
 
 use super::{
     alarms::{Alarms, Subject},
-    patience::Failing,
+    patience::{Failing, Patience},
 };
 
 /// Tasks start and addresses move within this time.
@@ -18,11 +18,49 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// A new site gets its certificate within this time.
 const FIRST_CERTIFICATE: Duration = Duration::from_secs(90);
 
-pub(super) fn failures(
-    sites: &[SiteState],
-    addresses: &[AddressView],
-    before: &Alarms,
-) -> Vec<Failing> {
+/// A new task counts as answering until its first check has failed. So an alarm ends only after this time.
+const RECOVERY: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+pub(super) struct SiteAlarms {
+    beginning: Patience,
+    ending: Patience,
+}
+
+impl SiteAlarms {
+    pub(super) fn is_waiting(&self) -> bool {
+        self.beginning.is_waiting() || self.ending.is_waiting()
+    }
+
+    pub(super) fn current(
+        &mut self,
+        sites: &[SiteState],
+        addresses: &[AddressView],
+        before: &Alarms,
+        now: Duration,
+    ) -> Alarms {
+        let mut alarms = self
+            .beginning
+            .alarms(failures(sites, addresses, before), before, now);
+        let mut recovering = before.clone();
+        recovering.retain(|subject, _| {
+            matches!(subject, Subject::Site(_) | Subject::SiteWarning(_))
+                && !alarms.contains_key(subject)
+        });
+        let ends = recovering
+            .keys()
+            .map(|subject| (subject.clone(), String::new(), RECOVERY));
+        let ended = self.ending.alarms(ends.collect(), &Alarms::new(), now);
+        alarms.extend(
+            recovering
+                .into_iter()
+                .filter(|(subject, _)| !ended.contains_key(subject)),
+        );
+        alarms
+    }
+}
+
+fn failures(sites: &[SiteState], addresses: &[AddressView], before: &Alarms) -> Vec<Failing> {
     let mut all = Vec::new();
     for site in sites {
         let (url, Some((health, words))) = (&site.url, site.troubles.first()) else {
@@ -63,4 +101,39 @@ pub(super) fn failures(
         );
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_samples as samples;
+    use shoal_scheduler::{sites::states, view::ServiceView};
+
+    use super::*;
+
+    #[test]
+    fn neither_a_short_failure_nor_a_short_recovery_is_news() {
+        let web = ServiceView {
+            desired_tasks: 1,
+            ..samples::service(1, r#"{"Name":"web","Labels":{"shoal.host":"web"}}"#)
+        };
+        let broken = states(&samples::view("n", &[web]), &[].into(), Duration::ZERO);
+        let (mut of_sites, mut alarms) = (SiteAlarms::default(), Alarms::new());
+        for (second, is_broken, count) in [
+            (0, true, 0),
+            (29, true, 0),
+            (30, true, 1),
+            (31, false, 1),
+            (42, true, 1),
+            (50, false, 1),
+            (65, false, 0),
+        ] {
+            alarms = of_sites.current(
+                if is_broken { &broken } else { &[] },
+                &[],
+                &alarms,
+                Duration::from_secs(second),
+            );
+            assert_eq!(alarms.len(), count, "{second}");
+        }
+    }
 }

@@ -54,6 +54,8 @@ pub(super) fn check(grant: &Grant, method: &Method, path: &str) -> Result<Need, 
             Permit::Engine,
             &format!("a machine's container engine ({method} {path})"),
         ),
+        Need::Admin if path == "/swarm/update" => grant.check_admin("change the cluster's settings or addresses"),
+        Need::Admin if path.starts_with("/shoal/v1/people") => grant.check_admin("change people's grants"),
         Need::Admin => grant.check_admin(&format!("use {method} {path}")),
     }?;
     Ok(need)

@@ -138,6 +138,7 @@ fn notes_about_node(view: &ClusterView, task: &TaskView) -> Vec<String> {
         .chain(port_troubles(node, service))
         .chain(range_troubles(view, node, service))
         .chain(sites::troubles(view, service))
+        .chain(sites::unanswered(node, service).map(str::to_owned))
         .chain(notes_about_data(view, task))
         .collect()
 }

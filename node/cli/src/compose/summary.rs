@@ -161,13 +161,22 @@ async fn entrances(
             .filter(|task| !has_ended(task))
             .map(|task| task.node_id.as_str()),
     );
-    let mut lines = Vec::from_iter(
+    let troubles = || {
         service
-            .spec
-            .sites()
+            .object
+            .shoal
             .iter()
-            .map(|site| format!("  {name}\thttps://{}\ton every machine", site.host)),
-    );
+            .flat_map(|own| &own.site_troubles)
+    };
+    let mut lines = Vec::from_iter(service.spec.sites().iter().map(|site| {
+        let url = format!("https://{}", site.host);
+        let scope = if troubles().any(|words| words.contains(&url)) {
+            "if its certificate is in order: see shoal site ls"
+        } else {
+            "on every machine"
+        };
+        format!("  {name}\t{url}\t{scope}")
+    }));
     let address = |node: &str| cluster.node(node).map_or("", |node| &node.status.addr);
     for (place, port) in ports(service, "").iter().take(PORTS_MAX) {
         let protocol = if port.protocol == Protocol::Tcp {

@@ -96,9 +96,9 @@ pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), C
             .as_ref()
             .is_none_or(|wanted| grant.namespace == *wanted)
     }));
-    let first = grants
-        .first()
-        .ok_or_else(|| CliError::failed(format!("{name} has no such grant: see shoal user ls")))?;
+    let first = grants.first().ok_or_else(|| {
+        CliError::failed(format!("no grant for {name} was found: see shoal user ls"))
+    })?;
     if grants
         .iter()
         .any(|grant| grant.namespace != first.namespace)
@@ -129,6 +129,15 @@ pub(super) async fn run(session: &mut Session, args: UpdateArgs) -> Result<(), C
             )
             .await?;
         session.warn(&written)?;
+    }
+    let Changes {
+        ports_rm,
+        site_rm,
+        permit_rm,
+        ..
+    } = args.changes;
+    if ports_rm.len() + site_rm.len() + permit_rm.len() > 0 {
+        session.out.note(&format!("Services that use this keep running. {name} can update them only to settings without it."))?;
     }
     session.out.line(name)
 }

@@ -128,7 +128,8 @@ impl Normaliser<'_> {
     }
 
     fn field(&mut self, field: &'static Field, entry: &Entry, out: &mut Node) {
-        if entry.value.value == Value::Null {
+        // A list of visitors that is commented out must not open a site.
+        if entry.value.value == Value::Null && entry.key != "allow" {
             // In an override, this brings the image's command back.
             if self.dialect.is_compose() && matches!(field.kind, Kind::Command) {
                 put(out, entry, entry.value.clone());

@@ -9,8 +9,9 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    interfaces::{self, Interfaces, Kind},
+    interfaces::{self, Interface, Interfaces, Kind},
     order::leads_outward,
+    source,
     watcher::Kernel,
 };
 
@@ -113,6 +114,9 @@ impl Lans {
         let (lan, subnet) = lans
             .min_by_key(|(lan, _)| lan.name.starts_with("wl"))
             .ok_or(LanError::Absent)?;
+        if has_dead_route(&all, subnet, address) {
+            return Err(LanError::Absent);
+        }
         if [subnet.network(), subnet.broadcast()].contains(&address) {
             Err(LanError::Reserved(subnet))
         } else {
@@ -169,4 +173,23 @@ impl Lans {
         // After an error, the address is gone already, or will expire.
         let _ = self.kernel.address().del(message).execute().await;
     }
+}
+
+/// Whether answers would leave by another card of this LAN, whose cable is out. The kernel keeps using the routes of such a card.
+fn has_dead_route(all: &Interfaces, subnet: IpNet, floating: IpAddr) -> bool {
+    let has = |one: &Interface, address: IpAddr| {
+        one.floating.contains(&address) || one.subnets.iter().any(|own| own.addr() == address)
+    };
+    let neighbour = subnet
+        .hosts()
+        .skip(1)
+        .find(|host| *host != floating && !all.values().any(|one| has(one, *host)));
+    let source = neighbour
+        .and_then(|neighbour| source::towards((neighbour, 9).into()))
+        .filter(|source| subnet.contains(source));
+    source.is_some_and(|source| {
+        all.values()
+            .filter(|one| has(one, source))
+            .all(|one| one.mac.is_none())
+    })
 }

@@ -21,18 +21,21 @@ impl Knowledge {
             .catalog
             .cluster_spec()
             .floating_addresses(desired.zone());
-        let advice = addresses.into_iter().map(|address| {
-            let others = desired
-                .catalog
-                .nodes_in(desired.zone())
-                .iter()
-                .filter(|node| **node != me);
-            let others = Vec::from_iter(others.map(|node| self.candidate(*node, address)));
-            (
-                address,
-                advise(address, &self.candidate(me, address), &others),
-            )
-        });
+        let advice = addresses
+            .into_iter()
+            .filter(|_| !desired.was_removed)
+            .map(|address| {
+                let others = desired
+                    .catalog
+                    .nodes_in(desired.zone())
+                    .iter()
+                    .filter(|node| **node != me);
+                let others = Vec::from_iter(others.map(|node| self.candidate(*node, address)));
+                (
+                    address,
+                    advise(address, &self.candidate(me, address), &others),
+                )
+            });
         advice.collect()
     }
 

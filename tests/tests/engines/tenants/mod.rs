@@ -209,6 +209,11 @@ fn a_grant_changes_in_place(scene: &Scene<'_>) {
         "shoal site ls --format '{{.URL}} {{.Service}} {{.State}}'",
         "http://bob site_shell broken",
     );
+    scene.wait_for(
+        bob,
+        "shoal service ps --no-trunc site_shell | grep -c 'does not listen'",
+        "1",
+    );
     scene.wait_for(&scene.eve, "shoal site ls -q", "");
     let address = scene.lab.address(200);
     scene
