@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Issuer, issuers,
-    troubles::{closed, unanswered, uncertified},
+    troubles::{FAULT, closed, unanswered, uncertified},
 };
 use crate::{
     spec::{ServiceSpec, Site},
@@ -16,8 +16,6 @@ use crate::{
 const NEAR_END: Duration = Duration::from_secs(14 * 86_400);
 /// If a certificate begins later than this, it is this machine's clock that is wrong.
 const AHEAD_MAX: Duration = Duration::from_secs(365 * 86_400);
-/// How all sentences of [`CertificateFacts::fault`] begin.
-pub(super) const FAULT: &str = "its certificate";
 
 /// What the certificate of a host says. Times are since 1970.
 #[derive(Clone, Debug, PartialEq, Eq)]

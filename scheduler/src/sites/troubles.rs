@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::state::FAULT;
 use super::{Issuer, certificate};
 use crate::view::NodeStatus;
 use crate::{
@@ -10,6 +9,9 @@ use crate::{
     spec::{Protocol, SITE_PORTS, ServiceSpec},
     view::{ClusterView, NodeView, ServiceView},
 };
+
+/// How all sentences about a certificate that is in use begin.
+pub(super) const FAULT: &str = "its certificate";
 
 /// Describes what is wrong with the sites of a service, one sentence each.
 #[must_use]

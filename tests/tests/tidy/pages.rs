@@ -82,7 +82,9 @@ fn a_test_runs_every_page_with_commands_for_a_machine() {
         let is_followed = [path, name]
             .iter()
             .any(|name| test.contains(&format!("\"{name}\"")))
-            || tree::read("tests/tests/engines/zones.rs").contains(&format!("/{path}\""));
+            || ["zones", "recipes"].iter().any(|own| {
+                tree::read(&format!("tests/tests/engines/{own}.rs")).contains(&format!("/{path}\""))
+            });
         let block = lines(&page.text).find(
             |(_, line)| matches!(line, Line::Begin("sh", first) if first.starts_with(PLACES[0])),
         );

@@ -242,7 +242,7 @@ mod tests {
         for (warning, words) in draft.warnings.iter().zip(words) {
             assert!(warning.starts_with(words), "{warning}");
         }
-        assert_eq!(draft.warnings.len(), 3, "{:?}", draft.warnings);
+        assert_eq!(draft.warnings.len(), 4, "{:?}", draft.warnings);
         for (key, payload) in draft.writes {
             put(&mut known, key, payload);
         }
@@ -250,7 +250,11 @@ mod tests {
         let (id, version) = (nas.record.id, nas.version);
         let fewer = spec("nas.local/music");
         let draft = draft_update(&known, id, version, Some(&fewer)).unwrap();
-        assert_eq!(draft.warnings, Vec::<String>::new());
+        assert!(
+            matches!(&draft.warnings[..], [only] if only.contains("strangers can visit nas.local")),
+            "{:?}",
+            draft.warnings
+        );
     }
 
     #[test]
