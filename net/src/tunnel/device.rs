@@ -82,10 +82,10 @@ impl Device {
             match ready.try_io(|file| file.get_ref().recv_multiple(joined, packets, sizes, 0)) {
                 Ok(Ok(read)) => {
                     count += read.max(1);
-                    packets
-                        .iter()
-                        .zip(&sizes[..read])
-                        .for_each(|(packet, size)| each(packet.get(..*size)));
+                    for (packet, size) in packets.iter_mut().zip(&sizes[..read]) {
+                        mend_checksum(packet);
+                        each(packet.get(..*size));
+                    }
                 }
                 Ok(Err(error)) if error.raw_os_error() == Some(nix::libc::EBADFD) => {
                     return Err(error);
@@ -114,5 +114,14 @@ impl Device {
             .get_ref()
             .send_multiple(table, &mut buffers[..packets.len()], VIRTIO_NET_HDR_LEN)
             .map(drop)
+    }
+}
+
+/// IPv6 drops a UDP packet whose checksum is 0, which must be written as all ones (RFC 8200, section 8.1). tun-rs does
+/// that only for packets that it splits.
+fn mend_checksum(packet: &mut [u8; MTU as usize]) {
+    let is_udp_in_ipv6 = packet[0] >> 4 == 6 && i32::from(packet[6]) == nix::libc::IPPROTO_UDP;
+    if is_udp_in_ipv6 && packet[46..48] == [0, 0] {
+        packet[46..48].fill(0xff);
     }
 }

@@ -48,6 +48,16 @@ impl Dice {
     }
 }
 
+/// The end of another test's child can interrupt a socket that has a timeout.
+fn uninterrupted<T>(mut call: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
+    loop {
+        match call() {
+            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
+}
+
 fn read(from: &TcpStream, limit: usize) -> String {
     let mut bytes = Vec::new();
     let end = from
@@ -88,7 +98,7 @@ fn tcp_scene(dice: &mut Dice, Pair(mut ends): Pair) -> Vec<String> {
         }
         "close with unread data" => {
             other.write_all(b"?").expect("it is open");
-            closer.peek(&mut [0]).expect("the byte arrives");
+            uninterrupted(|| closer.peek(&mut [0])).expect("the byte arrives");
         }
         "reset" => SockRef::from(&closer)
             .set_linger(Some(Duration::ZERO))
@@ -96,7 +106,7 @@ fn tcp_scene(dice: &mut Dice, Pair(mut ends): Pair) -> Vec<String> {
         _ => {}
     }
     // A reset discards what the sender's own kernel has not sent yet.
-    other.peek(&mut [0]).expect("the last bytes arrive");
+    uninterrupted(|| other.peek(&mut [0])).expect("the last bytes arrive");
     drop(closer);
     seen.push(format!("{ending}: {}", read(&other, usize::MAX)));
     seen
@@ -127,7 +137,7 @@ fn packet_scene(
     }
     let mut buffer = vec![0; 1 << 16];
     let mut arrived = Vec::from_iter((0..count).map_while(|_| {
-        let (size, from) = receiver.recv_from(&mut buffer).ok()?;
+        let (size, from) = uninterrupted(|| receiver.recv_from(&mut buffer)).ok()?;
         Some(format!(
             "{size} bytes, {:.8}, from the sender: {}",
             blake3::hash(&buffer[..size]).to_hex().as_str(),
@@ -143,7 +153,7 @@ fn packet_scene(
     let mut answers = (0..10).map(|_| {
         sender
             .send(b"?")
-            .and_then(|_| sender.recv(&mut buffer))
+            .and_then(|_| uninterrupted(|| sender.recv(&mut buffer)))
             .map_err(|error| error.kind())
     });
     seen.push(format!(
@@ -151,6 +161,36 @@ fn packet_scene(
         answers.find(|answer| *answer != Err(std::io::ErrorKind::WouldBlock))
     ));
     seen
+}
+
+/// Sends each possible pair of bytes, so that each checksum occurs. Returns the size of the first loss.
+fn lost_of_all_checksums(client: &Container<'_>, server: &Container<'_>, to: IpAddr) -> usize {
+    let [sender, receiver] = [client, server].map(|container| {
+        container
+            .inside(|| UdpSocket::bind(("::", 0)))
+            .expect("a free port")
+    });
+    receiver
+        .set_read_timeout(Some(SOON / 6))
+        .expect("a timeout");
+    sender
+        .connect((to, receiver.local_addr().expect("an address").port()))
+        .expect("a route");
+    let lost_of = |burst: &[u16]| {
+        for number in burst {
+            sender.send(&number.to_be_bytes()).expect("it is sent");
+        }
+        burst.len()
+            - burst
+                .iter()
+                .take_while(|_| uninterrupted(|| receiver.recv(&mut [0; 2])).is_ok())
+                .count()
+    };
+    Vec::from_iter(0..=u16::MAX)
+        .chunks(64)
+        .map(lost_of)
+        .find(|lost| *lost > 0)
+        .unwrap_or(0)
 }
 
 fn pings(client: &Container<'_>, to: IpAddr) -> [bool; 3] {
@@ -210,10 +250,13 @@ fn compare(lab: &Lab, options: &str) {
                 tcp,
                 "seed {seed}, to {to}"
             );
-            assert_eq!(
-                packet_scene(&mut Dice::new(seed), &client, &server, to),
-                packets,
-                "seed {seed}, to {to}"
+            let seen = packet_scene(&mut Dice::new(seed), &client, &server, to);
+            assert!(
+                seen == packets,
+                "seed {seed}, to {to}: {:?}",
+                seen.iter()
+                    .zip(&packets)
+                    .find(|(seen, plain)| seen != plain)
             );
         }
         assert_eq!(
@@ -230,6 +273,9 @@ fn compare(lab: &Lab, options: &str) {
             tcp,
             "seed {seed}, itself"
         );
+    }
+    for to in &ways[..2] {
+        assert_eq!(lost_of_all_checksums(&client, &server, *to), 0, "{to}");
     }
     for to in ways {
         assert_eq!(pings(&client, to), pings(&near, plain.addresses[0]), "{to}");
