@@ -20,7 +20,9 @@ pub(super) async fn keep(forwarder: Arc<Forwarder>, mut are_published: watch::Re
     forwarder.client_addresses.clear().await;
     loop {
         let are_published_now = *are_published.borrow_and_update();
-        let has_tasks = !networks.borrow_and_update().routed.is_empty();
+        // A network comes before its first container, so the rules are ready for the first client.
+        let local = networks.borrow_and_update().clone();
+        let has_tasks = !local.routed.is_empty() || !local.networks.is_empty();
         // Connections through a port that is no longer published may still be open.
         let is_in_use = forwarder.client_addresses.exist() && !forwarder.carried.is_empty();
         let are_needed = has_tasks && (are_published_now || is_in_use);

@@ -16,7 +16,8 @@
 //! Don't authenticate by client address: this machine's address may stand for any client, and any cluster member can
 //! forge all other addresses.
 //!
-//! The rules exist while ports are published and containers run. If the agent is killed, its next start removes them.
+//! The rules exist while ports are published and the machine has containers or their networks.
+//! If the agent is killed, its next start removes them.
 
 use std::{
     collections::BTreeMap,
@@ -45,6 +46,10 @@ use super::commands::run;
 
 /// Time limit for connecting to a container of this machine from its client's address.
 const DIAL_TIME_MAX: Duration = Duration::from_millis(300);
+/// How long the first clients of a machine wait while the rules are being made. The balancer gives up a connection
+/// after a second.
+const CONNECTION_WAITS: Duration = Duration::from_millis(500);
+const PACKET_WAITS: Duration = Duration::from_secs(3);
 /// After this many timeouts in a row, the agent connects to a task from this machine's address for a while.
 const FAILURES_MAX: u32 = 3;
 const SPARED_FOR: Duration = Duration::from_secs(60);
@@ -83,6 +88,8 @@ pub(crate) struct ClientAddresses {
     are_standing: AtomicBool,
     /// Whether rules of this run exist. After timeouts they may not work, but they must still be removed.
     exist: AtomicBool,
+    /// Locked while the rules are being made.
+    making: tokio::sync::Mutex<()>,
     /// When the rules last could not be made. `None` if that has not happened, or if they were made later.
     missing: Mutex<Option<Instant>>,
     failed: Mutex<BTreeMap<TaskId, Failed>>,
@@ -99,6 +106,7 @@ impl ClientAddresses {
             number: number.to_string(),
             are_standing: AtomicBool::new(false),
             exist: AtomicBool::new(false),
+            making: Default::default(),
             missing: Mutex::default(),
             failed: Mutex::default(),
         }
@@ -120,6 +128,7 @@ impl ClientAddresses {
                 if missing.is_some_and(|since| since.elapsed() < RETRY) {
                     return true;
                 }
+                let _making = self.making.lock().await;
                 let made = self.make().await;
                 if made.is_err() {
                     // Some of them may exist.
@@ -182,6 +191,7 @@ impl ClientAddresses {
         task: TaskId,
         client: VisibleClient,
     ) -> Option<io::Result<TcpStream>> {
+        self.wait_for_rules(client, CONNECTION_WAITS).await;
         if !self.may_try(task, client) {
             return None;
         }
@@ -209,6 +219,7 @@ impl ClientAddresses {
     /// A UDP socket with the client's address, for packets to a container. Returns `None` if that is not possible. In
     /// this case, and if no answers come, the caller uses this machine's address.
     pub(crate) async fn packets(&self, task: TaskId, client: VisibleClient) -> Option<UdpSocket> {
+        self.wait_for_rules(client, PACKET_WAITS).await;
         if !self.may_try(task, client) {
             return None;
         }
@@ -219,6 +230,12 @@ impl ClientAddresses {
             io::Result::Ok(socket)
         };
         opened.await.ok()
+    }
+
+    async fn wait_for_rules(&self, client: VisibleClient, limit: Duration) {
+        if !client.is_container && !self.exist() {
+            drop(timeout(limit, self.making.lock()).await);
+        }
     }
 
     fn may_try(&self, task: TaskId, client: VisibleClient) -> bool {
@@ -395,5 +412,19 @@ mod tests {
             text.contains("socket transparent 1 meta mark set 7900"),
             "{text}"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_packets_wait_for_the_rules_but_not_for_ever() {
+        let addresses = ClientAddresses::new("shoal_test");
+        let client = VisibleClient {
+            address: Ipv4Addr::new(192, 0, 2, 7),
+            is_container: false,
+            task: "127.0.0.1:9".parse().unwrap(),
+        };
+        let _making = addresses.making.lock().await;
+        let mut socket = std::pin::pin!(addresses.packets(TaskId(1), client));
+        assert!(timeout(PACKET_WAITS / 2, &mut socket).await.is_err());
+        assert!(matches!(timeout(PACKET_WAITS, socket).await, Ok(None)));
     }
 }
