@@ -108,6 +108,13 @@ impl Turn {
     }
 }
 
+/// Whether a lab has no services. Those that a test leaves would take the next test's ports and keep its networks.
+fn is_empty(lab: &Lab) -> bool {
+    lab.docker(1, &["service", "ls", "--quiet"])
+        .checked()
+        .is_ok_and(str::is_empty)
+}
+
 impl Drop for Turn {
     #[expect(
         clippy::print_stderr,
@@ -115,14 +122,18 @@ impl Drop for Turn {
     )]
     fn drop(&mut self) {
         let lab = match self.0.take() {
-            Some(lab) if !std::thread::panicking() => {
+            Some(lab) if !std::thread::panicking() && is_empty(&lab) => {
                 labs().idle.push(lab);
                 return RETURNED.notify_one();
             }
             lab => lab,
         };
         let ends = LOG_LINES.map(|count| ALL.map(|machine| (count, machine)));
-        for (count, machine) in ends.into_iter().flatten() {
+        for (count, machine) in ends
+            .into_iter()
+            .flatten()
+            .filter(|_| std::thread::panicking())
+        {
             let log = lab
                 .as_ref()
                 .map(|lab| lab.agent_log(machine))
@@ -131,7 +142,7 @@ impl Drop for Turn {
             let end = &lines[lines.len().saturating_sub(count)..];
             eprintln!("--- the end of m{machine}'s log\n{}", end.join("\n"));
         }
-        // A failed test may leave its lab in a state in which others fail, so they get a new lab.
+        // Other tests could fail in this lab, so they get a new one.
         drop(lab);
         labs().places += 1;
         RETURNED.notify_one();

@@ -256,4 +256,5 @@ volumes:
         touch $(echo /var/lib/docker/volumes/settling_folder*/_data)/restored
         shoal backup create >&2; ls folder; restic --no-cache find restored | grep -c /restored");
     assert_eq!(listed, "restored\n1");
+    app.sh("c down");
 }
