@@ -24,7 +24,6 @@ pub(crate) struct UpdateArgs {
 }
 
 #[derive(Args, Debug)]
-#[group(required = true, multiple = true)]
 struct Changes {
     /// Allow ports, such as 8080 or 8000-8099; may be repeated
     #[arg(long, value_name = "RANGE", value_delimiter = ',', value_parser = port_range)]
