@@ -200,13 +200,22 @@ pub enum Order {
     SetLock(bool),
     /// Store the public half of a join token with this id. The driver turns a person's `CreateToken` into this.
     AddToken(String, TokenRecord),
-    /// An order that makes a join token. The machines that join with it are in this zone.
-    InZone(String, Box<Order>),
     /// Carry out this order for the person with this grant. If the person's key can sign, nothing is written, and the answer
     /// is [`OrderError::NeedsSignature`].
     By(GrantId, Box<Order>),
     /// Carry out a drafted order, with the person's signature.
     Signed(Box<Drafted>, String),
+}
+
+/// Stands between the id of a token and its zone.
+pub(crate) const BEFORE_ZONE: char = '\0';
+
+impl Order {
+    /// [`Self::AddToken`] for a token whose machines join this zone.
+    #[must_use]
+    pub fn add_zone_token(id: &str, record: TokenRecord, zone: &str) -> Self {
+        Self::AddToken(format!("{id}{BEFORE_ZONE}{zone}"), record)
+    }
 }
 
 /// An order that waits for its person's signature.

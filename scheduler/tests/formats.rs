@@ -284,7 +284,6 @@ fn leases(all: &mut Formats) {
     let answer = lease::VoterAnswer { voter, reply };
     all.add("lease-answer", &Answer::Lease(answer));
     let kept = lease::Kept {
-        zone: Vec::new(),
         store: 1,
         voters: Some(voters()),
         promised: lease::Ballot { round: 2, by: 3 },

@@ -29,8 +29,10 @@ pub struct Disk {
     silences: BTreeMap<NodeId, Duration>,
     /// The state of the voter for leases. It is in a file of its own, which a damaged store does not affect.
     voter: Kept,
+    /// The state of the voter of the zone, in the same file.
+    pub(crate) zone_votes: Vec<u8>,
     /// A new state of the voter that has not reached the disk yet.
-    next_voter: std::collections::VecDeque<(Ticket, Kept)>,
+    next_voter: std::collections::VecDeque<(Ticket, Kept, Vec<u8>)>,
     /// Requests that have not reached the disk yet, in order.
     pending: VecDeque<(Ticket, Batch)>,
     /// How long a request takes.
@@ -62,6 +64,7 @@ impl Disk {
             members: imbl::OrdMap::new(),
             silences: BTreeMap::new(),
             voter: Kept::new(generation),
+            zone_votes: Vec::new(),
             next_voter: Default::default(),
             pending: VecDeque::new(),
             delay: Self::DELAY,
@@ -91,10 +94,10 @@ impl Disk {
     /// Ends all pending requests when the agent or the whole machine stops. A random number of them still reach the
     /// disk, and no result is reported. Returns whether a power cut has damaged the store.
     pub(crate) fn interrupt(&mut self, is_power_cut: bool, rng: &mut impl Rng) -> bool {
-        if let Some((_, kept)) = std::mem::take(&mut self.next_voter).pop_front()
+        if let Some((_, kept, zone)) = std::mem::take(&mut self.next_voter).pop_front()
             && rng.random_bool(0.5)
         {
-            let _ = self.replace_voter(kept);
+            let _ = self.replace_voter(kept, zone);
         }
         if self.pending.is_empty() {
             return false;
@@ -152,19 +155,19 @@ impl Disk {
     }
 
     /// Begins to write a new state of the voter.
-    pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept) {
-        self.next_voter.push_back((ticket, kept));
+    pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept, zone: Vec<u8>) {
+        self.next_voter.push_back((ticket, kept, zone));
     }
 
     /// Writes the new state of the voter, and returns the result.
     pub(crate) fn finish_keeping(&mut self) -> Option<(Ticket, Result<(), String>)> {
-        let (ticket, kept) = self.next_voter.pop_front()?;
-        Some((ticket, self.replace_voter(kept)))
+        let (ticket, kept, zone) = self.next_voter.pop_front()?;
+        Some((ticket, self.replace_voter(kept, zone)))
     }
 
-    fn replace_voter(&mut self, kept: Kept) -> Result<(), String> {
+    fn replace_voter(&mut self, kept: Kept, zone: Vec<u8>) -> Result<(), String> {
         self.use_space()?;
-        self.voter = kept;
+        (self.voter, self.zone_votes) = (kept, zone);
         Ok(())
     }
 
@@ -193,6 +196,7 @@ impl Disk {
         self.members = earlier.members.clone();
         self.silences = earlier.silences.clone();
         self.voter = earlier.voter.clone();
+        self.zone_votes.clone_from(&earlier.zone_votes);
         self.next_voter.clear();
         self.pending.clear();
     }

@@ -290,7 +290,12 @@ impl Machine {
         memory.tasks = found.collect();
         memory.granted = self.granted.take();
         memory.reboots = self.reboots;
-        self.peer = Some(Peer::new(config, memory, now));
+        self.peer = Some(Peer::with_zone_votes(
+            config,
+            memory,
+            &self.disk.zone_votes,
+            now,
+        ));
     }
 }
 

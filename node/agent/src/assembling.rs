@@ -48,7 +48,7 @@ impl Start {
         contained: Vec<runtime::FoundTask>,
     ) -> Result<(Owner, Sources<'a>, ServerTask), String> {
         let members = self.known_members(&frontend.endpoint);
-        let (store, memory) = self.recall(entered, contained).await?;
+        let (store, memory, zone_votes) = self.recall(entered, contained).await?;
         let (inputs, input_queue) = mpsc::channel(QUEUE);
         let (moves, moving) = mpsc::channel(1);
         let (closed, networks) = (frontend.balancer.closed_ports(), self.engine.networks());
@@ -65,7 +65,7 @@ impl Start {
         let config = peer_config(&self.args, secret, entered, addresses, frontend.facts)?;
         let owner = Owner {
             journal: journal(frontend.endpoint.run(), &config, &memory),
-            peer: Peer::new(config, memory, self.clock.now()),
+            peer: Peer::with_zone_votes(config, memory, &zone_votes, self.clock.now()),
             clock: self.clock,
             endpoint: frontend.endpoint,
             disk,
@@ -125,8 +125,8 @@ impl Start {
         &self,
         entered: &Entered,
         contained: Vec<runtime::FoundTask>,
-    ) -> Result<(Store, Memory), String> {
-        let (store, memory) =
+    ) -> Result<(Store, Memory, Vec<u8>), String> {
+        let (store, memory, zone_votes) =
             saved_state::open_store(&self.args.data_dir, &self.identity, entered)?;
         let wall = self.clock.now().wall;
         let mut tasks = self.runtimes.adopt(wall).await;
@@ -137,7 +137,7 @@ impl Start {
             granted: granted::take(&self.files_folder),
             ..memory
         };
-        Ok((store, memory))
+        Ok((store, memory, zone_votes))
     }
 }
 

@@ -202,6 +202,10 @@ impl Owner {
                 }
                 Some(request) = sources.requests.orders.recv() => self.order(request),
                 Some(question) = sources.requests.questions.recv() => self.answer_question(question),
+                Some(reply) = sources.requests.zones.recv() => {
+                    // The caller may be gone.
+                    let _ = reply.send(self.peer.zones());
+                }
                 Some(request) = sources.requests.leaving.recv() => self.leave(request),
                 Some(request) = sources.requests.entering.recv() => self.enter(request, &sources.addresses),
                 Some(to) = sources.moves.recv() => self.move_to(to),

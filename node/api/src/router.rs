@@ -154,7 +154,7 @@ fn shoal_routes() -> Router<Handle> {
         .route("/volumes/move/plan", get(volume_moves::plan))
         .route("/volumes/release", post(volumes::release))
         .route("/volumes/adopt", post(volumes::adopt))
-        .route("/zones", get(shoal::zones))
+        .route("/zones", get(crate::cluster::zones::zones))
         .route("/voters", get(voters::list))
         .route("/voters/start", post(voters::start))
         .route("/voters/update", post(voters::update))

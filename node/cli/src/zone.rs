@@ -13,13 +13,14 @@ use std::time::Duration;
 
 pub(crate) const PATH: &str = "/shoal/v1/zones";
 const LAYOUT: Layout = Layout {
-    table: "{{.Name}}\t{{.State}}\t{{.Nodes}}\t{{.LastContact}}\t{{.Uplink}}\t{{.Behind}}",
+    table: "{{.Name}}\t{{.State}}\t{{.Nodes}}\t{{.LastContact}}\t{{.Uplink}}\t{{.Voters}}\t{{.Behind}}",
     headers: &[
         ("Name", "NAME"),
         ("State", "STATE"),
         ("Nodes", "NODES"),
         ("LastContact", "LAST CONTACT"),
         ("Uplink", "UPLINK"),
+        ("Voters", "VOTERS"),
         ("Behind", "BEHIND"),
     ],
     quiet: "Name",
@@ -61,6 +62,7 @@ pub(crate) async fn run(
             ("Nodes", format!("{}/{}", zone.nodes_up, zone.nodes)),
             ("LastContact", contact),
             ("Uplink", shoal_options::size::show(zone.uplink_bytes)),
+            ("Voters", zone.voters.join(", ")),
             ("Behind", behind.join(", ")),
         ])
     });

@@ -11,6 +11,7 @@ mod wire;
 pub use appeal::{Appeal, Dot, RemovalProof, digest_of};
 pub use compare::{Trade, answer_trade, compare_with, find_differences, may_be_cut};
 pub(crate) use signal::{Relayed, Signal};
+pub(crate) use wire::ZoneQuestion;
 pub use wire::{
     Answer, BucketLeaves, Differences, Heartbeat, MESSAGE_BYTES_MAX, Question, Rumour,
     WIRE_VERSION, WireError, open_datagram, open_message, seal_datagram, seal_message,

@@ -120,13 +120,6 @@ pub enum Question {
     },
     /// Asks a voter about leases. Older versions answer `NotUnderstood`.
     Lease(lease::VoterQuestion),
-    /// Asks a voter of a zone about the leases of that zone.
-    ZoneLease {
-        /// The zone.
-        zone: String,
-        /// The question.
-        question: lease::VoterQuestion,
-    },
     /// A question of a newer version.
     Unknown,
 }
@@ -136,8 +129,20 @@ numbered!(enum Question {
     2 Trade { 1 writes, 2 records, 3 members, 4 want_writes, 5 want_records },
     3 Hold { 1 writes },
     4 Lease(1 question),
-    5 ZoneLease { 1 zone, 2 question },
 } else Unknown);
+
+/// Further questions. Their numbers continue those of [`Question`], which reads them as unknown.
+#[derive(Clone, Debug)]
+pub(crate) enum ZoneQuestion {
+    /// Asks a voter of a zone about the leases of that zone.
+    Lease {
+        zone: String,
+        question: Box<lease::VoterQuestion>,
+    },
+    Unknown,
+}
+
+numbered!(enum ZoneQuestion { 5 Lease { 1 zone, 2 question }, } else Unknown);
 
 /// Leaves of one bucket: (digest of the key, digest of its state).
 pub type BucketLeaves = (u8, Vec<(u64, u64)>);

@@ -35,11 +35,9 @@ pub struct Kept {
     pub numbers: u64,
     /// The number of the agent's present run. See [`Self::next_run`].
     pub run: u64,
-    /// The encoded state of the node as a voter of its zone. Empty: it has none.
-    pub zone: Vec<u8>,
 }
 
-numbered!(Kept { 1 store, 2 voters, 3 promised, 4 accepted, 5 numbers, 6 run, 7 zone });
+numbered!(Kept { 1 store, 2 voters, 3 promised, 4 accepted, 5 numbers, 6 run });
 
 impl Kept {
     /// The state of a node that has never voted. `store` must be a new random number.

@@ -138,9 +138,6 @@ pub enum OrderError {
     /// Tasks have their only data on the node that is to be removed.
     #[error("{0}")]
     HasData(String),
-    /// The order does not fit the zones.
-    #[error("{0}")]
-    Zone(String),
     /// The node is up.
     #[error("node {0} is not down and can't be removed (drain and stop it first, or use --force)")]
     NotDown(NodeId),

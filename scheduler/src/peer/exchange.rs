@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     gossip::{
-        Answer, Appeal, Differences, Question, RemovalProof, Rumour, Trade, answer_trade,
-        find_differences, open_message, seal_message,
+        Answer, Appeal, Differences, Question, RemovalProof, Rumour, Trade, ZoneQuestion,
+        answer_trade, find_differences, open_message, seal_message,
     },
     registry::{SignedBytes, kind},
 };
@@ -29,7 +29,7 @@ impl Peer {
     pub(super) fn question(&mut self, from: NodeId, ticket: Ticket, bytes: &[u8]) {
         self.out.rumours.source = Some(from);
         let answer = match open_message::<Question>(bytes) {
-            Ok(question) => self.answer_to(from, ticket, question),
+            Ok(question) => self.answer_to(from, ticket, question, bytes),
             Err(error) => {
                 tracing::debug!(%from, %error, "a peer's question can't be read: telling the peer");
                 Some(Answer::NotUnderstood)
@@ -46,7 +46,13 @@ impl Peer {
     }
 
     /// The answer. `None` if it has to wait for the disk.
-    fn answer_to(&mut self, from: NodeId, ticket: Ticket, question: Question) -> Option<Answer> {
+    fn answer_to(
+        &mut self,
+        from: NodeId,
+        ticket: Ticket,
+        question: Question,
+        bytes: &[u8],
+    ) -> Option<Answer> {
         self.known
             .nodes
             .membership
@@ -108,14 +114,14 @@ impl Peer {
                     .cluster
                     .question(known, out, from, ticket, question)
             }
-            Question::ZoneLease { zone, question } => self.leases.zone_question(
-                &mut self.known,
-                &mut self.out,
-                from,
-                ticket,
-                (&zone, question),
-            ),
+
             Question::Unknown => {
+                if let Ok(ZoneQuestion::Lease { zone, question }) = open_message(bytes) {
+                    let (known, out) = (&mut self.known, &mut self.out);
+                    return self
+                        .leases
+                        .zone_question(known, out, from, ticket, (&zone, *question));
+                }
                 tracing::debug!(%from, "a peer asked something that only newer versions know: telling the peer");
                 Some(Answer::NotUnderstood)
             }

@@ -99,7 +99,13 @@ impl Peer {
     /// Starts a node with the state from its disk.
     #[must_use]
     pub fn new(config: Config, memory: Memory, now: Now) -> Self {
-        let mut peer = Self::blank(config, &memory, None, now);
+        Self::with_zone_votes(config, memory, &[], now)
+    }
+
+    /// Like [`Self::new`], for a driver that has stored [`Self::zone_votes`].
+    #[must_use]
+    pub fn with_zone_votes(config: Config, memory: Memory, zone_votes: &[u8], now: Now) -> Self {
+        let mut peer = Self::blank(config, &memory, zone_votes, None, now);
         peer.remember(memory);
         introducing::introduce(&peer.known.desired, &peer.known.config, &mut peer.out);
         peer.poll_all();
@@ -111,7 +117,7 @@ impl Peer {
     /// `incarnation` and `silences` of `memory` are used. Periodic work starts at a random time within its interval.
     #[must_use]
     pub fn awake(config: Config, memory: &Memory, snapshot: &Snapshot, now: Now) -> Self {
-        let mut peer = Self::blank(config, memory, Some(&snapshot.members), now);
+        let mut peer = Self::blank(config, memory, &[], Some(&snapshot.members), now);
         snapshot.restore(&mut peer.known, &mut peer.out, memory);
         if peer.known.desired.catalog.uses_zones() {
             members::distant::zones_changed(&mut peer.known);
@@ -133,6 +139,7 @@ impl Peer {
     fn blank(
         config: Config,
         memory: &Memory,
+        zone_votes: &[u8],
         snapshot: Option<&shoal_membership::Snapshot>,
         now: Now,
     ) -> Self {
@@ -142,6 +149,7 @@ impl Peer {
             config.secret.node_id(),
             config.seed,
             memory,
+            zone_votes,
             &mut out,
             now.boot,
         );

@@ -102,7 +102,18 @@ impl Peer {
     /// The state of each zone.
     #[must_use]
     pub fn zones(&self) -> Vec<crate::view::ZoneView> {
-        viewing::zones::all(&self.known)
+        let mut zones = viewing::zones::all(&self.known);
+        for zone in &mut zones {
+            zone.voters = super::leases::voters_of_zone(&self.known, &zone.name);
+        }
+        zones
+    }
+
+    /// This node's state as a voter of its zone. The driver stores it with each `Effect::Keep`, in the same write. If it does not,
+    /// the node is a new voter of its zone at each start.
+    #[must_use]
+    pub fn zone_votes(&self) -> &[u8] {
+        &self.out.votes.zone
     }
 
     /// The slots of a service in the current plan.

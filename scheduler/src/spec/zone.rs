@@ -15,10 +15,20 @@ const AT_ONCE: usize = 3;
 
 /// A text that can't be the name of a zone.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid zone {0:?}: use 1 to {NAME_BYTES_MAX} lower-case letters, digits, - and _, and begin with a letter or a digit"
-)]
+#[error("invalid zone {0:?}: {rule}", rule = rule())]
 pub struct InvalidZone(String);
+
+impl From<InvalidZone> for SpecError {
+    fn from(InvalidZone(text): InvalidZone) -> Self {
+        Self::Label(LABEL, text.escape_debug().to_string(), rule())
+    }
+}
+
+fn rule() -> String {
+    format!(
+        "use 1 to {NAME_BYTES_MAX} lower-case letters, digits, - and _, and begin with a letter or a digit"
+    )
+}
 
 fn is_name(text: &str) -> bool {
     text.len() <= NAME_BYTES_MAX

@@ -26,6 +26,8 @@ pub struct ZoneView {
     pub uplink_bytes: u64,
     /// The services that it runs or should run.
     pub services: Vec<ServiceInZone>,
+    /// The host names of its voters. It has some once a service for each zone needs a lease.
+    pub voters: Vec<String>,
 }
 
 /// The state of a service in one zone. For an unreachable zone, it is the last known one.

@@ -27,15 +27,16 @@ pub(super) struct ActiveFault<'a> {
 }
 
 /// Orders a service of the plan.
-pub(super) fn deploy(world: &mut World, service: &ServicePlan, nodes: usize, watch: &mut Watch) {
-    let expected = expected_tasks(world, service, nodes);
+pub(super) fn deploy(world: &mut World, plan: &Plan, service: &ServicePlan, watch: &mut Watch) {
+    let nodes = plan.cluster.nodes;
+    let expected = expected_tasks(world, plan, service);
     watch.dissemination.ordered(world, &service.name, expected);
     watch.availability.ordered(&service.name, expected);
     if world.has_rival() {
         return world.deploy_on_rival(&service.name, expected);
     }
     let order = Order::CreateService {
-        spec_json: service.spec(nodes).to_string(),
+        spec_json: plan.spec_of(service).to_string(),
     };
     // Like a user, try the next node if this one is off.
     let mut candidates = (0..nodes).map(|step| (service.through - 1 + step) % nodes);
@@ -68,18 +69,19 @@ pub(super) fn change_power(world: &mut World, change: PowerChange, watch: &mut W
 pub(super) fn strike(
     world: &mut World,
     plan: &Plan,
-    fault: &FaultPlan,
+    place: usize,
     number: u32,
     rng: &mut impl Rng,
     watch: &mut Watch,
 ) -> Vec<usize> {
     use FaultKind as Kind;
+    let (fault, zone) = (&plan.faults[place], plan.extras().fault_zones.get(&place));
     let struck = match fault.kind {
         Kind::Links => Vec::new(),
         Kind::Join => outside(world, plan, &fault.machines, number),
-        _ if fault.zone.is_some() => plan
+        _ if zone.is_some() => plan
             .sites()
-            .filter(|site| Some(&site.name) == fault.zone.as_ref())
+            .filter(|site| Some(&site.name) == zone)
             .flat_map(|site| site.machines)
             .collect(),
         _ => chosen(world, &fault.machines, number, rng),
@@ -232,12 +234,12 @@ fn outside(world: &World, plan: &Plan, which: &Which, number: u32) -> Vec<usize>
     }
 }
 
-fn expected_tasks(world: &World, service: &ServicePlan, nodes: usize) -> u64 {
-    let spec: ServiceSpec = serde_json::from_value(service.spec(nodes)).unwrap_or_default();
+fn expected_tasks(world: &World, plan: &Plan, service: &ServicePlan) -> u64 {
+    let spec: ServiceSpec = serde_json::from_value(plan.spec_of(service)).unwrap_or_default();
     let suitable = world
         .machines
         .iter()
-        .take(nodes)
+        .take(plan.cluster.nodes)
         .enumerate()
         .filter(|(index, machine)| {
             let (facts, mut labels) = (machine.facts(*index), machine.labels.clone());
@@ -265,10 +267,11 @@ fn expected_tasks(world: &World, service: &ServicePlan, nodes: usize) -> u64 {
 }
 
 /// Orders an update at the first node that knows the service.
-pub(super) fn update(world: &mut World, service: &ServicePlan, number: usize, nodes: usize) {
-    let mut spec = service.spec(nodes);
+pub(super) fn update(world: &mut World, plan: &Plan, service: &ServicePlan, number: usize) {
+    let nodes = plan.cluster.nodes;
+    let mut spec = plan.spec_of(service);
     spec["TaskTemplate"]["ForceUpdate"] = (number + 1).into();
-    if service.updates[number].fails {
+    if plan.extras_of(service).updates[number].fails {
         spec["TaskTemplate"]["ContainerSpec"]["Command"][0] = crate::runtime::CRASHES.into();
     }
     for through in (0..nodes).map(|step| (service.through - 1 + step) % nodes) {

@@ -70,7 +70,11 @@ pub(super) fn world(
         Start::Joined => world.found_with(cluster.nodes),
     }
     let members: Vec<usize> = (0..cluster.nodes).collect();
-    for _ in 0..if plan.zones.is_empty() { 0 } else { 60 } {
+    for _ in 0..if plan.extras().zones.is_empty() {
+        0
+    } else {
+        60
+    } {
         if world.all_see(&members, &members) {
             break;
         }

@@ -85,7 +85,7 @@ impl<'a> Timeline<'a> {
         };
         for (place, service) in plan.services.iter().enumerate() {
             timeline.plan_act(begin + service.at.0, Act::Deploy(place));
-            for (number, update) in service.updates.iter().enumerate() {
+            for (number, update) in plan.extras_of(service).updates.iter().enumerate() {
                 timeline.plan_act(begin + update.at.0, Act::Update(place, number));
             }
         }
@@ -141,15 +141,11 @@ impl<'a> Timeline<'a> {
             }
             match act {
                 Act::Deploy(place) => {
-                    let nodes = self.plan.cluster.nodes;
-                    actions::deploy(world, &self.plan.services[place], nodes, watch);
+                    actions::deploy(world, self.plan, &self.plan.services[place], watch);
                 }
-                Act::Update(place, number) => actions::update(
-                    world,
-                    &self.plan.services[place],
-                    number,
-                    self.plan.cluster.nodes,
-                ),
+                Act::Update(place, number) => {
+                    actions::update(world, self.plan, &self.plan.services[place], number)
+                }
                 Act::Strike(place, number, due) => {
                     self.strike(world, watch, (place, number), at);
                     self.repeat(place, number, due);
@@ -175,7 +171,7 @@ impl<'a> Timeline<'a> {
         at: Duration,
     ) {
         let fault = &self.plan.faults[place];
-        let machines = actions::strike(world, self.plan, fault, number, &mut self.rng, watch);
+        let machines = actions::strike(world, self.plan, place, number, &mut self.rng, watch);
         if fault.kind == FaultKind::Join {
             self.plan_retries(world, &machines, 1);
         }

@@ -7,6 +7,7 @@ use serde_json::json;
 use shoal_scheduler::spec::ServiceSpec;
 
 use super::{
+    extras::{ServiceExtras, UpdatePlan},
     sections::{Cluster, LatencyPlan, LossPlan},
     units::{Share, Time},
 };
@@ -16,45 +17,58 @@ const REPETITIONS_MAX: u32 = 1_000_000;
 
 /// `[[services]]`: a service that is deployed.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "ServiceKeys")]
 pub struct ServicePlan {
     /// The name. No other service of the plan may have it.
     pub name: String,
     /// The time of the deployment, counted from the end of the warm-up. Default: 0 s.
-    #[serde(default)]
     pub at: Time,
     /// The number of replicas. Without this and `replicas_per_node`, the service is global.
     pub replicas: Option<u64>,
     /// The number of replicas for each node of the cluster. The product is rounded up.
     pub replicas_per_node: Option<f64>,
     /// The number of the machine that gets the order, from 1. Default: 1.
-    #[serde(default = "one")]
     pub through: usize,
-    /// The labels of the service, such as `"shoal.per" = "zone"`.
-    #[serde(default)]
-    pub labels: BTreeMap<String, String>,
-    /// Its placement constraints.
-    #[serde(default)]
-    pub constraints: Vec<String>,
-    /// Its updates.
-    #[serde(default)]
-    pub updates: Vec<UpdatePlan>,
 }
 
-/// An update that replaces all tasks of a service.
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct UpdatePlan {
-    /// When it is ordered.
-    pub at: Time,
-    /// Whether the new tasks crash.
+/// A service as the plan's file has it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table")]
+pub(super) struct ServiceKeys {
+    pub(super) name: String,
     #[serde(default)]
-    pub fails: bool,
+    at: Time,
+    replicas: Option<u64>,
+    replicas_per_node: Option<f64>,
+    #[serde(default = "one")]
+    through: usize,
+    #[serde(default)]
+    pub(super) labels: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(super) constraints: Vec<String>,
+    #[serde(default)]
+    pub(super) updates: Vec<UpdatePlan>,
+}
+
+impl From<ServiceKeys> for ServicePlan {
+    fn from(keys: ServiceKeys) -> Self {
+        Self {
+            name: keys.name,
+            at: keys.at,
+            replicas: keys.replicas,
+            replicas_per_node: keys.replicas_per_node,
+            through: keys.through,
+        }
+    }
+}
+
+const fn one() -> usize {
+    1
 }
 
 impl ServicePlan {
     /// The service's spec in Docker's format, for a cluster with this number of nodes.
-    pub(crate) fn spec(&self, nodes: usize) -> serde_json::Value {
+    pub(crate) fn spec(&self, extras: &ServiceExtras, nodes: usize) -> serde_json::Value {
         let mode = match (self.replicas, self.replicas_per_node) {
             (None, None) => json!({"Global": {}}),
             _ => json!({"Replicated": {"Replicas": self.tasks(nodes)}}),
@@ -64,25 +78,31 @@ impl ServicePlan {
             "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
             "Mode": mode,
         });
-        if !self.labels.is_empty() {
-            spec["Labels"] = json!(self.labels);
+        if !extras.labels.is_empty() {
+            spec["Labels"] = json!(extras.labels);
         }
-        if !self.constraints.is_empty() {
-            spec["TaskTemplate"]["Placement"]["Constraints"] = json!(self.constraints);
+        if !extras.constraints.is_empty() {
+            spec["TaskTemplate"]["Placement"]["Constraints"] = json!(extras.constraints);
         }
         spec
     }
 
     /// Checks that the service is ordered within the run, and that the cluster accepts it.
-    pub(super) fn check_order(&self, nodes: usize, duration: Time) -> Result<(), String> {
+    pub(super) fn check_order(
+        &self,
+        extras: &ServiceExtras,
+        nodes: usize,
+        duration: Time,
+    ) -> Result<(), String> {
         if self.at.0 >= duration.0 {
             return Err(
                 "at: the run ends before this deployment: make it earlier, or the duration longer"
                     .to_owned(),
             );
         }
-        let spec = ServiceSpec::deserialize(self.spec(nodes)).map_err(|error| error.to_string())?;
-        if self
+        let spec = ServiceSpec::deserialize(self.spec(extras, nodes))
+            .map_err(|error| error.to_string())?;
+        if extras
             .updates
             .iter()
             .any(|update| update.at.0 <= self.at.0 || update.at.0 >= duration.0)
@@ -104,10 +124,6 @@ impl ServicePlan {
         let per_node = per_node.map(|each| (each * nodes as f64).ceil() as u64);
         self.replicas.or(per_node).unwrap_or(nodes as u64)
     }
-}
-
-const fn one() -> usize {
-    1
 }
 
 /// A kind of fault.
@@ -187,29 +203,23 @@ pub enum Each {
 
 /// `[[faults]]`: a fault, perhaps with repetitions.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "FaultKeys")]
 pub struct FaultPlan {
     /// The kind of fault.
     pub kind: FaultKind,
     /// The time of the fault, counted from the end of the warm-up. Default: 0 s.
-    #[serde(default)]
     pub at: Time,
     /// The machines that the fault hits. Default: one random machine.
-    #[serde(default = "any_one")]
     pub machines: Which,
-    /// Hits all machines of this zone instead.
-    pub zone: Option<String>,
     /// How long the fault lasts. Without this setting, it lasts until the end of the run. `pause`, `stall` and `wipe` need this
     /// setting.
     pub lasts: Option<Time>,
     /// How often the fault is repeated after the first time. Needs `every`. Default: 0.
-    #[serde(default)]
     pub repeat: u32,
     /// The time between two repetitions.
     pub every: Option<Time>,
     /// The fault and each repetition are late by a random time up to this. Otherwise they could always hit the same
     /// point in the regular timers of the nodes. Default: 0 s.
-    #[serde(default)]
     pub jitter: Time,
     /// Only for `slow`: how long the machine needs for each event.
     pub work: Option<Time>,
@@ -219,6 +229,46 @@ pub struct FaultPlan {
     pub loss: Option<LossPlan>,
     /// Only for `links`, `machine-links` and `uplinks`: the latency.
     pub latency: Option<LatencyPlan>,
+}
+
+/// A fault as the plan's file has it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table")]
+pub(super) struct FaultKeys {
+    kind: FaultKind,
+    #[serde(default)]
+    at: Time,
+    #[serde(default = "any_one")]
+    machines: Which,
+    pub(super) zone: Option<String>,
+    lasts: Option<Time>,
+    #[serde(default)]
+    repeat: u32,
+    every: Option<Time>,
+    #[serde(default)]
+    jitter: Time,
+    work: Option<Time>,
+    by: Option<Time>,
+    loss: Option<LossPlan>,
+    latency: Option<LatencyPlan>,
+}
+
+impl From<FaultKeys> for FaultPlan {
+    fn from(keys: FaultKeys) -> Self {
+        Self {
+            kind: keys.kind,
+            at: keys.at,
+            machines: keys.machines,
+            lasts: keys.lasts,
+            repeat: keys.repeat,
+            every: keys.every,
+            jitter: keys.jitter,
+            work: keys.work,
+            by: keys.by,
+            loss: keys.loss,
+            latency: keys.latency,
+        }
+    }
 }
 
 const fn any_one() -> Which {

@@ -7,9 +7,11 @@
 mod churn;
 mod curves;
 pub mod epidemics;
+mod extras;
 mod failures;
 mod faults;
 mod figures;
+mod keys;
 mod placement;
 mod protocol;
 mod rivals;
@@ -22,14 +24,14 @@ pub mod units;
 mod workload;
 mod zones;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
 pub use self::{
     churn::{ChurnPlan, PowerChange, Trace},
     failures::FailuresPlan,
-    faults::{Each, FaultKind, FaultPlan, ServicePlan, UpdatePlan, Which},
+    faults::{Each, FaultKind, FaultPlan, ServicePlan, Which},
     figures::FigurePlan,
     placement::PlacementPlan,
     protocol::Protocol,
@@ -37,7 +39,6 @@ pub use self::{
     sweep::{Axis, ComparisonPlan, PointSettings, SweepPlan},
     text::{PLAN_BYTES_MAX, PlanError, PlanText},
     workload::{MachinePlan, WorkloadPlan},
-    zones::ZonePlan,
 };
 use units::Time;
 
@@ -76,47 +77,34 @@ pub enum Measure {
 
 /// An experiment, as its plan describes it.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "keys::PlanKeys")]
 pub struct Plan {
     /// A short title, in one line.
     pub title: String,
     /// The question that the experiment answers, and its sources.
-    #[serde(default)]
     pub about: String,
     /// How long the cluster runs before the first fault or measurement. Default: 10 s.
-    #[serde(default = "ten_seconds")]
     pub warm_up: Time,
     /// How long the experiment runs after the warm-up. Must be more than 0 s, except in a placement study without a
     /// workload, which has no time.
-    #[serde(default)]
     pub duration: Time,
     /// The measures.
     pub measure: BTreeSet<Measure>,
     /// The cluster.
     pub cluster: Cluster,
     /// The links between the machines.
-    #[serde(default)]
     pub links: Links,
-    /// Groups of machines behind an uplink. They are the last of the nodes.
-    #[serde(default)]
-    pub zones: Vec<ZonePlan>,
     /// The disks of the machines.
-    #[serde(default)]
     pub disks: Disks,
     /// The runtimes of the machines.
-    #[serde(default)]
     pub runtime: RuntimePlan,
     /// The parameters of Shoal's protocols that differ from the profile. Rivals keep their own.
-    #[serde(default)]
     pub protocol: Protocol,
     /// The services that are deployed.
-    #[serde(default)]
     pub services: Vec<ServicePlan>,
     /// The faults that happen.
-    #[serde(default)]
     pub faults: Vec<FaultPlan>,
     /// A recorded trace of machines that go off and on.
-    #[serde(default)]
     pub churn: ChurnPlan,
     /// A trace of tasks that are deployed.
     pub workload: Option<WorkloadPlan>,
@@ -125,18 +113,11 @@ pub struct Plan {
     /// A placement study. It has no network, no time and no faults, so a plan with a study can't set them.
     pub placement: Option<PlacementPlan>,
     /// The fields that a sweep varies.
-    #[serde(default)]
     pub sweep: SweepPlan,
     /// The figures of the report. If there are none, the report chooses some.
-    #[serde(default)]
     pub figures: Vec<FigurePlan>,
     /// The values that are compared on the same seeds. If there are none, each axis with two values is compared.
-    #[serde(default)]
     pub comparisons: Vec<ComparisonPlan>,
-}
-
-const fn ten_seconds() -> Time {
-    Time(Duration::from_secs(10))
 }
 
 impl Plan {
@@ -144,6 +125,19 @@ impl Plan {
     #[must_use]
     pub fn machines(&self) -> usize {
         self.cluster.nodes + self.cluster.outside
+    }
+
+    pub(crate) fn extras(&self) -> &extras::Extras {
+        &self.sweep.extras
+    }
+
+    pub(crate) fn extras_of(&self, service: &ServicePlan) -> &extras::ServiceExtras {
+        self.extras().of_service(&service.name)
+    }
+
+    /// The spec of one of the services, as JSON.
+    pub(crate) fn spec_of(&self, service: &ServicePlan) -> serde_json::Value {
+        service.spec(self.extras_of(service), self.cluster.nodes)
     }
 
     fn check(&self) -> Result<(), PlanError> {
@@ -206,7 +200,7 @@ impl Plan {
                 return Err(wrong("through must be the number of a node"));
             }
             service
-                .check_order(self.cluster.nodes, self.duration)
+                .check_order(self.extras_of(service), self.cluster.nodes, self.duration)
                 .map_err(|error| wrong(&error))?;
         }
         Ok(())

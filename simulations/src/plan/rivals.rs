@@ -23,9 +23,9 @@ impl Plan {
         let runtime = self.runtime.build();
         let lacking = [
             (self.workload.is_some(), "[workload]"),
-            (!self.zones.is_empty(), "[[zones]]"),
+            (!self.extras().zones.is_empty(), "[[zones]]"),
             (
-                self.services.iter().any(|one| {
+                self.extras().services.values().any(|one| {
                     !(one.labels.is_empty() && one.constraints.is_empty() && one.updates.is_empty())
                 }),
                 "labels, constraints and updates of services",

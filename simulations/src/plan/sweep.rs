@@ -30,6 +30,9 @@ pub struct SweepPlan {
     /// A list of values for each varied key. Every combination is a point.
     #[serde(default)]
     vary: BTreeMap<String, Vec<toml::Value>>,
+    /// These belong to the whole plan. This is its only part that is always there and can have private fields.
+    #[serde(skip)]
+    pub(super) extras: super::extras::Extras,
 }
 
 impl SweepPlan {

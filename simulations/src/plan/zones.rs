@@ -5,35 +5,10 @@ use std::{
     ops::Range,
 };
 
-use serde::Deserialize;
 use shoal_scheduler::spec::zone;
 
-use super::{Links, Plan};
+use super::{Links, Plan, extras::ZonePlan};
 use crate::links::Nat;
-
-/// One zone, or several of the same kind.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ZonePlan {
-    /// The name. With `count`, the zones are `NAME-1`, `NAME-2` and so on.
-    pub name: String,
-    /// The number of such zones.
-    pub count: Option<usize>,
-    /// The number of machines in each.
-    pub nodes: usize,
-    /// The router of each.
-    #[serde(default)]
-    pub nat: Nat,
-    /// The links to all machines outside. The default is `[links]`.
-    pub uplink: Option<Links>,
-    /// The labels of the nodes.
-    #[serde(default)]
-    pub labels: BTreeMap<String, String>,
-    /// Whether the nodes are not told their zone. Only the network has this shape then.
-    #[serde(default)]
-    pub untold: bool,
-}
 
 pub(crate) struct Site<'a> {
     pub(crate) name: String,
@@ -54,7 +29,8 @@ impl Site<'_> {
 
 impl Plan {
     fn nodes_in_zones(&self) -> usize {
-        self.zones
+        self.extras()
+            .zones
             .iter()
             .map(|zone| zone.nodes.saturating_mul(zone.count.unwrap_or(1)))
             .fold(0, usize::saturating_add)
@@ -62,7 +38,8 @@ impl Plan {
 
     pub(crate) fn sites(&self) -> impl Iterator<Item = Site<'_>> {
         let mut end = self.cluster.nodes.saturating_sub(self.nodes_in_zones());
-        self.zones
+        self.extras()
+            .zones
             .iter()
             .flat_map(|plan| (1..=plan.count.unwrap_or(1)).map(move |number| (plan, number)))
             .map(move |(plan, number)| {
@@ -79,6 +56,7 @@ impl Plan {
 
     pub(super) fn check_zones(&self) -> Result<(), String> {
         if self
+            .extras()
             .zones
             .iter()
             .any(|zone| zone.nodes == 0 || zone.count == Some(0))
@@ -92,7 +70,9 @@ impl Plan {
                 self.cluster.nodes
             ));
         }
-        if !self.zones.is_empty() && (self.cluster.behind_nat.0 > 0.0 || self.placement.is_some()) {
+        if !self.extras().zones.is_empty()
+            && (self.cluster.behind_nat.0 > 0.0 || self.placement.is_some())
+        {
             return Err("they can't be used with cluster.behind_nat or [placement]".to_owned());
         }
         let mut names = BTreeSet::new();
@@ -106,9 +86,9 @@ impl Plan {
             }
         }
         match self
-            .faults
-            .iter()
-            .filter_map(|fault| fault.zone.as_ref())
+            .extras()
+            .fault_zones
+            .values()
             .find(|name| !names.contains(*name))
         {
             Some(name) => Err(format!("a fault names {name:?}, which does not exist")),

@@ -62,7 +62,8 @@ impl World {
             }
             Effect::Keep { ticket, kept } => {
                 let machine = &mut self.machines[index];
-                machine.disk.keep(ticket, *kept);
+                let zone = machine.peer.as_ref().map(|peer| peer.zone_votes().to_vec());
+                machine.disk.keep(ticket, *kept, zone.unwrap_or_default());
                 let delay = between(&machine.disk.delay, &mut machine.rng);
                 self.schedule(delay, index, EventKind::Keep);
             }

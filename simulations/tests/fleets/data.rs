@@ -137,6 +137,12 @@ fn a_zone_gets_new_voters_only_after_a_user_has_removed_the_lost_ones() {
     let mut spec = till();
     spec["Labels"]["shoal.singleton"] = "true".into();
     let mut world = workers_with(&spec, 1);
+    let voters = |world: &World| {
+        world.machines[0].peer.as_ref().unwrap().zones()[1]
+            .voters
+            .len()
+    };
+    assert_eq!(voters(&world), 3);
     world.cut_power(1);
     world.cut_power(2);
     world.run_for(MINUTE * 5);
@@ -145,6 +151,7 @@ fn a_zone_gets_new_voters_only_after_a_user_has_removed_the_lost_ones() {
         order(&mut world, Order::RemoveNode { node, force: true }).unwrap();
     }
     assert!(world.run_until(MINUTE * 2, |world| tills(world, 1).len() == 1));
+    assert_eq!(voters(&world), 1);
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn clients_stay_in_their_shop_and_a_box_in_the_wrong_zone_is_noticed() {
     assert!(
         move_to(&mut world, 1, "Shop 2")
             .unwrap_err()
-            .contains("invalid zone")
+            .contains("invalid label shoal.zone")
     );
     move_to(&mut world, 1, "shop-2").unwrap();
     world.run_for(MINUTE);

@@ -198,3 +198,27 @@ fn an_image_resumes_after_an_outage(lab: &Lab) {
         bytes() - before
     );
 }
+
+#[test]
+fn a_token_gives_its_zone_also_in_a_locked_cluster() {
+    let Some(lab) = &Lab::shops(2, "cone", false) else {
+        return;
+    };
+    for machine in ["1", "2"] {
+        lab.run(&["agent", machine]).ok();
+    }
+    let admin = format!(
+        "HOME=$PWD shoal connect ada@{} --key key -- shoal",
+        lab.address(1)
+    );
+    on(lab, 1, &format!("ssh-keygen -qt ed25519 -N '' -f key; shoal user add ada --key key.pub --role admin; {admin} cluster lock")).ok();
+    on(lab, 1, "shoal token create --zone shop-1").refused(&["locked"]);
+    let token = on(lab, 1, &format!("{admin} token create --zone shop-1"));
+    on(lab, 2, &format!("shoal join {}", token.ok())).ok();
+    soon(
+        lab,
+        1,
+        "shoal zone ls --format '{{.Name}} {{.Nodes}}' | xargs",
+        "default 1/1 shop-1 1/1",
+    );
+}

@@ -7,4 +7,3 @@ pub(crate) mod left_volumes;
 pub(crate) mod volumes;
 pub(crate) mod voters;
 pub(crate) mod why;
-pub(crate) mod zones;

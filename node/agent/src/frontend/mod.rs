@@ -11,7 +11,8 @@ use std::{io::ErrorKind, sync::Arc};
 use shoal_api as api;
 use shoal_api::{
     AgentInfo, EnterRequest, Handle, History, LeaveRequest, NodeState, OrderRequest, Question,
-    Reach, Server, StandingToken, monitor::Monitor,
+    Reach, Server, StandingToken,
+    monitor::{Monitor, ZonesReply},
 };
 use shoal_host::{
     addresses::{AddressInputs, Advertise, OwnAddresses},
@@ -73,6 +74,7 @@ pub(super) struct Shown {
 pub(super) struct Requests {
     pub(super) orders: mpsc::Receiver<OrderRequest>,
     pub(super) questions: mpsc::Receiver<Question>,
+    pub(super) zones: mpsc::Receiver<ZonesReply>,
     pub(super) leaving: mpsc::Receiver<LeaveRequest>,
     pub(super) entering: mpsc::Receiver<EnterRequest>,
 }
@@ -255,6 +257,7 @@ impl Start {
         virtual_addresses: VirtualAddresses,
     ) -> (Handle, Requests) {
         let (questions, question_queue) = mpsc::channel(QUEUE);
+        let (zones, zone_queue) = mpsc::channel(QUEUE);
         let (leaving, leaving_queue) = mpsc::channel(1);
         let (entering, entering_queue) = mpsc::channel(1);
         let handle = Handle {
@@ -272,6 +275,7 @@ impl Start {
             history: History::new(),
             monitor: Monitor {
                 data: storage.data(),
+                zones,
                 ..Monitor::new(
                     &self.args.data_dir,
                     self.engine.client(),
@@ -294,6 +298,7 @@ impl Start {
         let requests = Requests {
             orders: order_queue,
             questions: question_queue,
+            zones: zone_queue,
             leaving: leaving_queue,
             entering: entering_queue,
         };

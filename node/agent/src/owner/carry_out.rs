@@ -42,7 +42,10 @@ impl Owner {
                 }
             }
             Effect::Persist { ticket, batch } => self.disk.persist(ticket, batch),
-            Effect::Keep { ticket, kept } => self.disk.keep(ticket, kept),
+            Effect::Keep { ticket, kept } => {
+                self.disk
+                    .keep(ticket, kept, self.peer.zone_votes().to_vec())
+            }
             Effect::HandOver(leases) => granted::save(&self.files.folder, &leases),
             Effect::Plan { ticket, input } => self.planner.ask(ticket, input),
             Effect::Prepare(start) => {

@@ -25,10 +25,7 @@ impl Owner {
             Order::By(grant, order) => (Some(*grant), &**order),
             order => (None, order),
         };
-        let (zone, plain) = match plain {
-            Order::InZone(zone, order) => (Some(zone.clone()), &**order),
-            order => (None, order),
-        };
+
         let &Order::CreateToken {
             ttl,
             uses,
@@ -71,10 +68,7 @@ impl Owner {
                     is_expired: false,
                 };
                 let order = Order::AddToken(id, record);
-                let order = match zone {
-                    Some(zone) => Order::InZone(zone, Box::new(order)),
-                    None => order,
-                };
+
                 let order = match by {
                     Some(grant) => Order::By(grant, Box::new(order)),
                     None => order,

@@ -46,9 +46,7 @@ impl Owner {
                 let (data, moves) = (self.peer.data_of(service, slot), self.peer.moves());
                 send(reply, Ok(volumes::of_slot((service, slot), data, &moves)));
             }
-            Question::Zones { reply } => {
-                send(reply, Ok(crate::answers::zones::answer(self.peer.zones())))
-            }
+
             Question::Voters { reply } => {
                 send(reply, Ok(voters::answer(self.peer.voters().as_ref())))
             }

@@ -13,13 +13,13 @@ use shoal_scheduler::{
 };
 use shoal_storage::{
     store,
-    store::{Identity, KnownMember, Store, StoreError, leave_behind, save_votes},
+    store::{Identity, KnownMember, Store, StoreError, leave_behind, save_all_votes},
 };
 use tokio::sync::{mpsc::Sender, watch};
 
 enum Work {
     Persist(Ticket, Batch),
-    Keep(Ticket, Box<Kept>),
+    Keep(Ticket, Box<Kept>, Vec<u8>),
     Remember(Vec<KnownMember>, Vec<SignedBytes>),
     KeepAdvertised(Option<Advertise>),
     LeaveBehind(Vec<Arc<Signed>>),
@@ -53,8 +53,8 @@ impl DiskThread {
                             let _ = inputs.blocking_send(input);
                         }
                     }
-                    Work::Keep(ticket, kept) => {
-                        let saved = save_votes(identity.data_dir(), &kept);
+                    Work::Keep(ticket, kept, zone) => {
+                        let saved = save_all_votes(identity.data_dir(), *kept, zone);
                         let result = saved.map_err(|error| error.to_string());
                         let _ = inputs.blocking_send(Input::Kept { ticket, result });
                     }
@@ -94,8 +94,8 @@ impl DiskThread {
     }
 
     /// Writes this node's promises as a voter. The peer waits for the result before it sends the next ones.
-    pub(crate) fn keep(&self, ticket: Ticket, kept: Box<Kept>) {
-        self.hand(Work::Keep(ticket, kept));
+    pub(crate) fn keep(&self, ticket: Ticket, kept: Box<Kept>, zone: Vec<u8>) {
+        self.hand(Work::Keep(ticket, kept, zone));
     }
 
     /// Writes the members' addresses and admissions to their file, unless it has them already.

@@ -80,6 +80,8 @@ objects! {
         nodes_up: usize,
         offline_seconds: Option<u64>,
         uplink_bytes: u64,
+        /// The host names of its voters.
+        voters: Vec<String>,
         services: Vec<ZoneService>,
     }
 

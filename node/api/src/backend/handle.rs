@@ -210,11 +210,6 @@ pub enum Question {
         /// Receives the voters.
         reply: oneshot::Sender<Answer>,
     },
-    /// The state of each zone.
-    Zones {
-        /// Receives the voters.
-        reply: oneshot::Sender<Answer>,
-    },
     /// Which tasks would start, stop and move after some changes.
     Forecast {
         /// The changed services.

@@ -177,7 +177,7 @@ pub(crate) async fn enqueue<T>(queue: &mpsc::Sender<T>, item: T) -> Result<(), A
     }
 }
 
-async fn answer<T>(outcome: oneshot::Receiver<T>) -> Result<T, ApiError> {
+pub(crate) async fn answer<T>(outcome: oneshot::Receiver<T>) -> Result<T, ApiError> {
     match timeout(ANSWER_TIME_MAX, outcome).await {
         Ok(answered) => answered.map_err(|_| ApiError::Stopping),
         Err(_) => Err(ApiError::NoAnswer(ANSWER_TIME_MAX.as_secs())),

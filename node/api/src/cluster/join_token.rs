@@ -1,13 +1,17 @@
-//! The standing join token, which `docker swarm join-token` shows. It is valid until a user rotates the tokens.
+//! Join tokens for a zone, and the standing one, which `docker swarm join-token` shows until a user rotates the tokens.
 //!
-//! Each node creates its own token when a client first asks for it, and stores the token in its data directory. As for
+//! Each node creates its standing token when a client first asks for it, and stores the token in its data directory. As for
 //! all tokens, the registry has only the public half. Every manager accepts the tokens of all nodes, and a rotation
 //! removes all of them. The addresses in the token are those that the members have when a client asks for it.
 
+use std::time::Duration;
+
+use shoal_host::entropy;
 use shoal_membership::NodeId;
 use shoal_net::{JoinToken, token::MAX_TOKEN_ENTRIES};
 use shoal_scheduler::{
-    order::Order,
+    order::{Order, Receipt},
+    payload::TokenRecord,
     view::{ClusterView, NodeStatus, NodeView},
 };
 
@@ -51,13 +55,52 @@ pub(crate) async fn standing(handle: &Handle) -> Result<String, ApiError> {
     Ok(renewed(token, &view).to_string())
 }
 
+/// Creates a token whose machines join this zone. The id in the receipt is the token's text.
+pub(crate) async fn for_zone(
+    handle: &Handle,
+    zone: &str,
+    ttl: Option<Duration>,
+    uses: u32,
+    concern: Concern,
+) -> Result<Receipt, ApiError> {
+    let failed = |error| ApiError::Unavailable(format!("can't make a join token: {error}"));
+    let token = JoinToken {
+        cluster: handle.view.borrow().cluster,
+        id: entropy::bytes().map_err(failed)?,
+        secret: entropy::bytes().map_err(failed)?,
+        pins: Vec::new(),
+        addresses: Vec::new(),
+    };
+    let record = TokenRecord {
+        key: token.public(),
+        created_at: 0,
+        ttl: ttl.map(|ttl| ttl.as_secs()),
+        uses: Some(uses),
+        is_standing: false,
+        is_expired: false,
+    };
+    let receipt = carry_out(
+        handle,
+        Order::add_zone_token(&token.name(), record, zone),
+        concern,
+    )
+    .await?;
+    // A node is in its own view only after its first write.
+    until_seen(handle, |view| view.nodes.contains_key(&view.this_node)).await;
+    Ok(Receipt {
+        id: renewed(token, &handle.view.borrow()).to_string(),
+        ..receipt
+    })
+}
+
 /// The same token, but with the managers that are ready now and their addresses. This node comes first.
 fn renewed(token: JoinToken, view: &ClusterView) -> JoinToken {
     // Demoted nodes can't admit other machines.
     let managers = || view.nodes.values().filter(|node| !node.is_demoted);
     let this = managers().find(|node| node.id == view.this_node);
-    let others =
-        managers().filter(|node| node.id != view.this_node && node.status == NodeStatus::Ready);
+    let others = managers().filter(|node| {
+        node.id != view.this_node && !view.is_distant(node.id) && node.status == NodeStatus::Ready
+    });
     let members: Vec<&NodeView> = this.into_iter().chain(others).take(PINS_MAX).collect();
     if members.is_empty() {
         return token;

@@ -15,3 +15,4 @@ pub(crate) mod swarm;
 pub(crate) mod swarm_address;
 pub(crate) mod system_version;
 pub(crate) mod voters;
+pub(crate) mod zones;

@@ -147,15 +147,15 @@ pub(crate) async fn create_token(
         None => TOKEN_USES_DEFAULT,
     };
     let ttl = Some(Duration::from_secs(seconds)).filter(|ttl| !ttl.is_zero());
-    let mut order = Order::CreateToken {
+    let order = Order::CreateToken {
         ttl,
         uses: Some(uses),
         is_standing: false,
     };
-    if let Some(zone) = parameters.non_empty("zone") {
-        order = Order::InZone(zone.to_owned(), Box::new(order));
-    }
-    let receipt = carry_out(&handle, order, concern).await?;
+    let receipt = match parameters.non_empty("zone") {
+        Some(zone) => super::join_token::for_zone(&handle, zone, ttl, uses, concern).await?,
+        None => carry_out(&handle, order, concern).await?,
+    };
     let mut id = None;
     until_seen(&handle, |view| {
         let mut tokens = view.tokens.iter();
@@ -235,19 +235,4 @@ pub(crate) fn read_slot(
             "slot must be a number of 1 or more, not {text:?}"
         ))),
     }
-}
-
-/// `GET /shoal/v1/zones`
-pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiError> {
-    let mut zones: Vec<shoal_api_types::objects::Zone> =
-        serde_json::from_value(ask(&handle, |reply| Question::Zones { reply }).await?)
-            .unwrap_or_default();
-    // A tenant's view has only the services of its namespace.
-    let view = handle.view.borrow().clone();
-    let visible =
-        std::collections::BTreeSet::from_iter(view.services.values().map(|one| &one.spec.name));
-    zones
-        .iter_mut()
-        .for_each(|zone| zone.services.retain(|one| visible.contains(&one.name)));
-    body::json(&zones)
 }

@@ -204,7 +204,6 @@ fn order_status(error: &OrderError) -> StatusCode {
         | OrderError::People(_)
         | OrderError::LastManager
         | OrderError::HasData(_)
-        | OrderError::Zone(_)
         | OrderError::NotDown(_)
         | OrderError::OwnNode(_) => StatusCode::BAD_REQUEST,
         OrderError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,

@@ -28,7 +28,7 @@ use shoal_net::Endpoint;
 pub use shoal_options::recipient::Recipient;
 use shoal_runtime::docker::EngineClient;
 use shoal_scheduler::{floating::AddressView, sites::CertificateFacts};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 pub use self::{
     alarms::Subject,
@@ -49,7 +49,11 @@ pub struct Monitor {
     /// The certificates that this node serves, by host.
     pub certificates: watch::Sender<BTreeMap<String, CertificateFacts>>,
     pub addresses: watch::Sender<Vec<AddressView>>,
+    /// Asks the agent for the state of each zone.
+    pub zones: mpsc::Sender<ZonesReply>,
 }
+
+pub type ZonesReply = oneshot::Sender<Vec<shoal_scheduler::view::ZoneView>>;
 
 impl Monitor {
     /// Without an endpoint, nothing is known about links to other nodes.
@@ -65,6 +69,7 @@ impl Monitor {
             observations: watch::Sender::default(),
             certificates: watch::Sender::default(),
             addresses: watch::Sender::default(),
+            zones: mpsc::channel(1).0,
             data: watch::Sender::default().subscribe(),
         }
     }

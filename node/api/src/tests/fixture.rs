@@ -308,10 +308,7 @@ async fn answer_questions(mut asked_questions: mpsc::Receiver<Question>) {
             Question::Author { .. } | Question::RegistrySize { .. } | Question::Journal { .. } => {
                 continue;
             }
-            Question::Voters { .. }
-            | Question::Zones { .. }
-            | Question::Data { .. }
-            | Question::Orders { .. } => return,
+            Question::Voters { .. } | Question::Data { .. } | Question::Orders { .. } => return,
         };
         let _ = reply.send(Ok(answer));
     }

@@ -120,7 +120,6 @@ pub(super) fn obey(view: &mut ClusterView, order: &Order) -> String {
         | Order::SetQuota(..)
         | Order::SetLock(_)
         | Order::AddToken(..)
-        | Order::InZone(..)
         | Order::By(..)
         | Order::Signed(..) => panic!("this cluster has no people"),
     }

@@ -7,8 +7,8 @@
 use std::{fs, io, path::Path};
 
 use shoal_host::{disk_error::DiskError, entropy, replace::replace};
-use shoal_membership::{NodeId, codec};
-use shoal_scheduler::lease::{Kept, VoterId, Voters};
+use shoal_membership::{NodeId, codec, numbered};
+use shoal_scheduler::lease::{Ballot, Kept, Proposal, VoterId, Voters};
 
 use super::{
     damaged,
@@ -20,25 +20,51 @@ pub(super) const VOTER_FILE: &str = "voter";
 /// What the checksum covers in addition to the content.
 const NAME: &[u8] = b"voter";
 
+/// The fields of [`Kept`] with their numbers, and the state of the zone's voter.
+struct Content {
+    store: u64,
+    voters: Option<Voters>,
+    promised: Ballot,
+    accepted: Option<Proposal>,
+    numbers: u64,
+    run: u64,
+    zone: Vec<u8>,
+}
+
+numbered!(Content { 1 store, 2 voters, 3 promised, 4 accepted, 5 numbers, 6 run, 7 zone });
+
 /// Reads the file. If it is missing or damaged, the node becomes another voter, which has promised nothing yet.
 ///
 /// # Errors
 /// If the file can't be read, or if the operating system gives no random bytes.
 pub fn load_votes(data_dir: &Path) -> Result<Kept, DiskError> {
+    load_all_votes(data_dir).map(|(kept, _)| kept)
+}
+
+/// Like [`load_votes`], and also returns the node's state as a voter of its zone.
+///
+/// # Errors
+/// As for [`load_votes`].
+pub fn load_all_votes(data_dir: &Path) -> Result<(Kept, Vec<u8>), DiskError> {
     let file = data_dir.join(VOTER_FILE);
     let bytes = match fs::read(&file) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return new_voter(&file),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Ok((new_voter(&file)?, Vec::new()));
+        }
         Err(error) => return Err(DiskError::on("read", &file)(error)),
     };
     let content = unseal(NAME, &bytes).ok();
-    if let Some(kept) = content.and_then(|content| codec::decode(content).ok()) {
-        return Ok(kept);
+    if let Some(content) = content
+        && let (Ok(kept), Ok(Content { zone, .. })) =
+            (codec::decode(content), codec::decode(content))
+    {
+        return Ok((kept, zone));
     }
     let aside = damaged::put_aside(&file)?;
     tracing::error!(set_aside = %aside.display(), "the file with this node's promises as a voter was damaged: this node votes on leases again when the other voters have accepted it as a new one");
     // Earlier runs may have had leases.
-    new_voter(&file).map(|kept| kept.next_run())
+    Ok((new_voter(&file)?.next_run(), Vec::new()))
 }
 
 /// Writes and flushes the file.
@@ -46,7 +72,34 @@ pub fn load_votes(data_dir: &Path) -> Result<Kept, DiskError> {
 /// # Errors
 /// If the file can't be written. Then the old one is still there.
 pub fn save_votes(data_dir: &Path, kept: &Kept) -> Result<(), DiskError> {
-    let content = seal(NAME, &codec::encode(kept));
+    save_all_votes(data_dir, kept.clone(), Vec::new())
+}
+
+/// Like [`save_votes`], with the node's state as a voter of its zone.
+///
+/// # Errors
+/// As for [`save_votes`].
+pub fn save_all_votes(data_dir: &Path, kept: Kept, zone: Vec<u8>) -> Result<(), DiskError> {
+    let Kept {
+        store,
+        voters,
+        promised,
+        accepted,
+        numbers,
+        run,
+    } = kept;
+    let content = seal(
+        NAME,
+        &codec::encode(&Content {
+            store,
+            voters,
+            promised,
+            accepted,
+            numbers,
+            run,
+            zone,
+        }),
+    );
     replace(&data_dir.join(VOTER_FILE), &content)
 }
 
@@ -83,6 +136,11 @@ mod tests {
         assert!(kept.voters.is_some());
         save_votes(folder.path(), &kept).unwrap();
         assert_eq!(load_votes(folder.path()).unwrap(), kept);
+        save_all_votes(folder.path(), kept.clone(), vec![7]).unwrap();
+        assert_eq!(
+            load_all_votes(folder.path()).unwrap(),
+            (kept.clone(), vec![7])
+        );
         let file = folder.path().join(VOTER_FILE);
         let mut bytes = fs::read(&file).unwrap();
         *bytes.last_mut().unwrap() ^= 1;

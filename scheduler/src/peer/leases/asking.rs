@@ -25,18 +25,28 @@ impl Leases {
         inquiry: Inquiry,
     ) {
         let me = known.me();
-        let (purpose, question) = match (self.scope.zone(), inquiry.question.clone()) {
-            (None, question) => (Purpose::Lease, gossip::Question::Lease(question)),
-            (Some(zone), question) => (
-                Purpose::ZoneLease,
-                gossip::Question::ZoneLease {
-                    zone: zone.to_owned(),
-                    question,
-                },
-            ),
-        };
+
         for node in inquiry.to.iter().filter(|node| **node != me) {
-            calls.ask(known, out, *node, purpose, &question);
+            let question = inquiry.question.clone();
+            match self.scope.zone().map(str::to_owned) {
+                None => calls.ask(
+                    known,
+                    out,
+                    *node,
+                    Purpose::Lease,
+                    &gossip::Question::Lease(question),
+                ),
+                Some(zone) => calls.ask(
+                    known,
+                    out,
+                    *node,
+                    Purpose::ZoneLease,
+                    &gossip::ZoneQuestion::Lease {
+                        zone,
+                        question: Box::new(question),
+                    },
+                ),
+            }
         }
         let is_full = self.waiting.len() >= WAITING_MAX;
         if !inquiry.to.contains(&me) || is_full || !self.may_vote(&known.leased, &known.life) {

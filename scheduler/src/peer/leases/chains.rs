@@ -34,11 +34,12 @@ impl Chains {
         me: NodeId,
         seed: u64,
         memory: &Memory,
+        zone_votes: &[u8],
         out: &mut Outbox,
         now: Duration,
     ) -> Self {
         let cluster = Leases::new(me, seed, memory, now);
-        let zone = codec::decode::<(String, Kept)>(&memory.voter.zone)
+        let zone = codec::decode::<(String, Kept)>(zone_votes)
             .ok()
             .map(|(name, kept)| {
                 let granted = memory
@@ -60,6 +61,7 @@ impl Chains {
             });
         out.votes = Votes {
             kept: memory.voter.clone(),
+            zone: zone_votes.to_vec(),
             granted: cluster.voter.granted(),
         };
         Self {

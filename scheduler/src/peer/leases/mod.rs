@@ -36,6 +36,7 @@ use demoted::Departing;
 use scope::Scope;
 use spreading::Spreading;
 use voting::Voting;
+pub(super) use words::voters_of_zone;
 
 /// The minimum time until this node is woken again.
 const PACE: Duration = Duration::from_millis(10);
@@ -74,10 +75,7 @@ impl Leases {
     /// Starts with the state from the disk. `seed` must differ between the runs of an agent. `now`: the time since
     /// boot.
     pub(crate) fn new(me: NodeId, seed: u64, memory: &Memory, now: Duration) -> Self {
-        let kept = Kept {
-            zone: Vec::new(),
-            ..memory.voter.clone()
-        };
+        let kept = memory.voter.clone();
         // Before the first run, nobody could have a lease or grant one. So there is nothing to wait for.
         let is_first = kept.run <= 1;
         let granted = memory.granted.clone();

@@ -173,3 +173,17 @@ fn names(desired: &Desired, nodes: impl Iterator<Item = NodeId>) -> String {
     let names: Vec<String> = nodes.map(|node| name_of(desired, &node)).collect();
     names.join(", ")
 }
+
+/// The host names of the voters of a zone.
+pub(crate) fn voters_of_zone(known: &Knowledge, zone: &str) -> Vec<String> {
+    let members = super::founding::latest(known, zone)
+        .unwrap_or_default()
+        .members;
+    let mut names = Vec::from_iter(
+        members
+            .iter()
+            .map(|voter| last_name_of(&known.desired, &voter.node)),
+    );
+    names.sort();
+    names
+}

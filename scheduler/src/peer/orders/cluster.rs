@@ -2,7 +2,7 @@
 
 use super::draft::Draft;
 use super::features;
-use crate::spec::{floating, zone};
+use crate::spec::{SpecError, floating, zone};
 use crate::{
     order::OrderError,
     peer::knowledge::{Desired, desired::catalog::cluster_key},
@@ -32,13 +32,21 @@ fn check_addresses(desired: &Desired, spec: &ClusterSpec) -> Result<(), OrderErr
     let before = Vec::from_iter(desired.catalog.cluster_spec().floating_zones());
     for (name, list) in spec.floating_zones().filter(|one| !before.contains(one)) {
         features::require(desired, floating::LEVEL, "a floating address")?;
-        zone::parse(name).map_err(|error| OrderError::Zone(error.to_string()))?;
+        zone::parse(name).map_err(SpecError::from)?;
         for (count, text) in list.split(',').enumerate() {
-            floating::parse(text).map_err(|error| OrderError::Zone(error.to_string()))?;
+            let refused = |why| {
+                SpecError::Label(
+                    "shoal.addresses.ZONE",
+                    text.escape_debug().take(60).collect(),
+                    why,
+                )
+            };
+            floating::parse(text).map_err(|error| refused(error.to_string()))?;
             if count == floating::ADDRESSES_MAX {
-                return Err(OrderError::Zone(format!(
+                return Err(refused(format!(
                     "a zone can have at most {count} floating addresses"
-                )));
+                ))
+                .into());
             }
         }
     }

@@ -276,8 +276,10 @@ fn draft_of_kind(
         Order::CreateToken { .. } => Err(OrderError::Unsupported(
             "only the agent can create a token's key".into(),
         )),
-        Order::AddToken(id, record) => token::draft_token(&known.desired, &known.clock, id, record),
-        Order::InZone(name, token) => zone::draft_token(known, &name, *token),
+        Order::AddToken(id, record) => match id.split_once(crate::order::BEFORE_ZONE) {
+            Some((id, name)) => zone::draft_token(known, id, record, name),
+            None => token::draft_token(&known.desired, &known.clock, id, record),
+        },
         Order::AddPerson(grant) => people::draft_grant(known, by, *grant),
         Order::RemovePerson(name) => people::draft_removal(known, by, &name),
         Order::SetQuota(name, quota) => people::draft_quota(&known.desired, &name, quota),

@@ -93,7 +93,7 @@ pub(super) fn draft_release(
     let name = name_of_slot(&slot);
     let Some(home) = known.desired.catalog.home(&slot) else {
         if is_zoned(slot.0) {
-            return Err(OrderError::Zone(format!(
+            return Err(OrderError::Volume(format!(
                 "{} has no data in this node's zone: run this on a manager of the zone that you mean",
                 slot_for_people(&known.desired, &slot)
             )));

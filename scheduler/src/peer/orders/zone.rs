@@ -4,8 +4,8 @@ use shoal_membership::{NodeId, ServiceId};
 
 use super::{draft::Draft, features, token};
 use crate::{
-    order::{Order, OrderError},
-    payload::VolumeHome,
+    order::OrderError,
+    payload::{TokenRecord, VolumeHome},
     peer::knowledge::{
         Desired, Knowledge,
         desired::{
@@ -14,24 +14,22 @@ use crate::{
         },
     },
     registry::kind,
-    spec::{Mount, NodeSpec, ServiceSpec, zone},
+    spec::{Mount, NodeSpec, ServiceSpec, SpecError, zone},
 };
 
 fn check_name(desired: &Desired, name: &str) -> Result<(), OrderError> {
-    zone::parse(name).map_err(|error| OrderError::Zone(error.to_string()))?;
+    zone::parse(name).map_err(SpecError::from)?;
     features::require(desired, zone::LEVEL, "a zone")
 }
 
 pub(super) fn draft_token(
     known: &Knowledge,
+    id: &str,
+    record: TokenRecord,
     zone: &str,
-    order: Order,
 ) -> Result<Draft, OrderError> {
-    let Order::AddToken(id, record) = order else {
-        return Err(OrderError::Zone("only a join token has a zone".into()));
-    };
     check_name(&known.desired, zone)?;
-    let mut draft = token::draft_token(&known.desired, &known.clock, id, record)?;
+    let mut draft = token::draft_token(&known.desired, &known.clock, id.to_owned(), record)?;
     for (_, payload) in &mut draft.writes {
         *payload = payload
             .as_deref()
@@ -72,7 +70,7 @@ pub(super) fn check_node(
                 .service_named(&home.service)
                 .is_some_and(|service| service.record.data_id() == slot.0)
         {
-            return Err(OrderError::Zone(format!(
+            return Err(OrderError::HasData(format!(
                 "{} has the data of {}.{} in zone {old}: drain the node first",
                 desired.name_for_people(&node),
                 crate::view::harmless(&home.service),
@@ -100,7 +98,7 @@ pub(super) fn check_service(
     if before.is_some_and(|before| {
         before.is_per_zone() != spec.is_per_zone() && (has_state(before) || has_state(spec))
     }) {
-        return Err(OrderError::Zone(
+        return Err(OrderError::HasData(
             "shoal.per can't change for a singleton or a service with data: create a new service"
                 .into(),
         ));
@@ -112,9 +110,12 @@ pub(super) fn check_service(
         .filter(is_new)
         .find(|name| desired.catalog.nodes_in(name).is_empty())
     {
-        Some(name) => Err(OrderError::Zone(format!(
-            "shoal.first_zones names zone {name}, which has no node: see shoal zone ls"
-        ))),
+        Some(name) => Err(SpecError::Label(
+            "shoal.first_zones",
+            name.to_owned(),
+            "that zone has no node: see shoal zone ls".to_owned(),
+        )
+        .into()),
         None => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! A node may vote for the cluster and for its zone. The driver stores both states as one.
+//! A node may vote for the cluster and for its zone. The driver stores both states together.
 
 use shoal_membership::codec;
 
@@ -12,27 +12,26 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Votes {
     pub(crate) kept: Kept,
+    /// The encoded name of the zone and state of its voter. Empty: there is none.
+    pub(crate) zone: Vec<u8>,
     pub(crate) granted: Granted,
 }
 
 impl Outbox {
     /// Writes the state of the voter of this zone, or else of the cluster.
     pub(crate) fn keep_votes(&mut self, zone: Option<&str>, kept: &Kept) -> Ticket {
-        let (ticket, both) = (self.new_ticket(), &mut self.votes.kept);
+        let (ticket, both) = (self.new_ticket(), &mut self.votes);
         match zone {
             Some(zone) => both.zone = codec::encode(&(zone, kept)),
             // If the disk had an old state, so had the zone's voter.
-            None if both.store != kept.store => *both = kept.clone(),
-            None => {
-                *both = Kept {
-                    zone: std::mem::take(&mut both.zone),
-                    ..kept.clone()
-                }
+            None if both.kept.store != kept.store => {
+                (both.kept, both.zone) = (kept.clone(), Vec::new())
             }
+            None => both.kept = kept.clone(),
         }
         self.effects.push_back(Effect::Keep {
             ticket,
-            kept: Box::new(both.clone()),
+            kept: Box::new(both.kept.clone()),
         });
         ticket
     }

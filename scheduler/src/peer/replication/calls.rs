@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use crate::{
-    gossip::{Question, seal_message},
+    gossip::seal_message,
     peer::{Effect, Knowledge, Outbox, Ticket},
 };
 
@@ -63,7 +63,7 @@ impl Calls {
         out: &mut Outbox,
         peer: NodeId,
         purpose: Purpose,
-        question: &Question,
+        question: &impl bincode::Encode,
     ) {
         let call = out.new_ticket();
         let deadline = known
@@ -129,7 +129,7 @@ mod tests {
     fn questions_beyond_the_limit_are_not_sent_and_count_as_unanswered() {
         let (known, mut out) = knowledge(1, &[1, 2], at(0, 0));
         let mut calls = Calls::default();
-        let question = Question::Hold { writes: Vec::new() };
+        let question = crate::gossip::Question::Hold { writes: Vec::new() };
         for _ in 0..CALLS_MAX + 3 {
             calls.ask(&known, &mut out, known.me(), Purpose::Compare, &question);
         }

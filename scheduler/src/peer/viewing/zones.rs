@@ -67,6 +67,7 @@ pub(in crate::peer) fn all(known: &Knowledge) -> Vec<ZoneView> {
                 uplink_bytes: bytes.fold(0, u64::saturating_add),
                 services: services.collect(),
                 alive: alive.count(),
+                voters: Vec::new(),
             }
         })
         .collect()

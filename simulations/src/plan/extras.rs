@@ -1,0 +1,71 @@
+//! Zones, and the settings of services and faults that come with them. They are no fields of the plan's public structs,
+//! because programs may write these as literals.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::{sections::Links, units::Time};
+use crate::links::Nat;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Extras {
+    /// Their machines are the last of the nodes.
+    pub(crate) zones: Vec<ZonePlan>,
+    /// By the name of the service.
+    pub(super) services: BTreeMap<String, ServiceExtras>,
+    /// The zone whose machines a fault hits, by the fault's place in the plan.
+    pub(crate) fault_zones: BTreeMap<usize, String>,
+}
+
+impl Extras {
+    pub(super) fn of_service(&self, name: &str) -> &ServiceExtras {
+        static NONE: ServiceExtras = ServiceExtras {
+            labels: BTreeMap::new(),
+            constraints: Vec::new(),
+            updates: Vec::new(),
+        };
+        self.services.get(name).unwrap_or(&NONE)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ServiceExtras {
+    pub(super) labels: BTreeMap<String, String>,
+    pub(super) constraints: Vec<String>,
+    pub(crate) updates: Vec<UpdatePlan>,
+}
+
+/// An update that replaces all tasks of a service.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct UpdatePlan {
+    /// When it is ordered.
+    pub(crate) at: Time,
+    /// Whether the new tasks crash.
+    #[serde(default)]
+    pub(crate) fails: bool,
+}
+
+/// One zone, or several of the same kind.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ZonePlan {
+    /// The name. With `count`, the zones are `NAME-1`, `NAME-2` and so on.
+    pub(crate) name: String,
+    /// The number of such zones.
+    pub(crate) count: Option<usize>,
+    /// The number of machines in each.
+    pub(crate) nodes: usize,
+    /// The router of each.
+    #[serde(default)]
+    pub(crate) nat: Nat,
+    /// The links to all machines outside. The default is `[links]`.
+    pub(crate) uplink: Option<Links>,
+    /// The labels of the nodes.
+    #[serde(default)]
+    pub(crate) labels: BTreeMap<String, String>,
+    /// Whether the nodes are not told their zone. Only the network has this shape then.
+    #[serde(default)]
+    pub(crate) untold: bool,
+}
