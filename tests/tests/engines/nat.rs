@@ -1,11 +1,13 @@
 //! Machines behind NAT. Their routers use a different port for each connection, so no other machine knows an address at
 //! which it can reach them. Before one of them joins, it is a cluster of its own on the same LAN.
+//!
+//! Each test has a lab of its own, because nodes keep their relays and old connections for a while after a NAT is gone.
 
 use std::time::Duration;
 
 use shoal_tests::{LAB_IMAGE, Lab, always_for, within};
 
-use super::{ALL, Turn, network::Asker};
+use super::{ALL, network::Asker};
 
 const DEPLOYED: Duration = Duration::from_secs(60);
 const SOON: Duration = Duration::from_secs(60);
@@ -160,8 +162,9 @@ fn two_clusters_on_one_lan_use_the_same_subnet(lab: &Lab) {
 
 #[test]
 fn a_machine_behind_nat_joins_and_connections_work_in_both_directions() {
-    let Some(turn) = Turn::take() else { return };
-    let lab = turn.lab();
+    let Some(lab) = &Lab::up(ALL.len()) else {
+        return;
+    };
     let id = lab.docker(1, &["node", "inspect", "m2", "--format", "{{.ID}}"]);
     let former = id.ok().trim().to_owned();
     // Only stdout: a warning about a slow peer must not become part of the token.
@@ -191,8 +194,9 @@ fn a_machine_behind_nat_joins_and_connections_work_in_both_directions() {
 
 #[test]
 fn two_machines_behind_different_nats_work_together_through_the_third() {
-    let Some(turn) = Turn::take() else { return };
-    let lab = turn.lab();
+    let Some(lab) = &Lab::up(ALL.len()) else {
+        return;
+    };
     lab.deploy(1, "apart", &stack(&[2, 3]));
     let before =
         [2, 3].map(|on| lab.wait_until_settled(&format!("apart_on{on}"), 1, &[on], DEPLOYED));
