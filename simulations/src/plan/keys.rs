@@ -1,6 +1,6 @@
 //! The keys of a plan's file, and their defaults.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
@@ -9,6 +9,7 @@ use super::{
     PlacementPlan, Plan, Protocol, RuntimePlan, SweepPlan, WorkloadPlan,
     extras::{Extras, ServiceExtras, ZonePlan},
     faults::{FaultKeys, ServiceKeys},
+    ten_seconds,
     units::Time,
 };
 
@@ -95,8 +96,4 @@ impl From<PlanKeys> for Plan {
             comparisons: keys.comparisons,
         }
     }
-}
-
-pub(super) const fn ten_seconds() -> Time {
-    Time(Duration::from_secs(10))
 }

@@ -24,7 +24,7 @@ pub mod units;
 mod workload;
 mod zones;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde::Deserialize;
 
@@ -118,6 +118,10 @@ pub struct Plan {
     pub figures: Vec<FigurePlan>,
     /// The values that are compared on the same seeds. If there are none, each axis with two values is compared.
     pub comparisons: Vec<ComparisonPlan>,
+}
+
+const fn ten_seconds() -> Time {
+    Time(Duration::from_secs(10))
 }
 
 impl Plan {

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use shoal_scheduler::placement::{LoadCaps, SLOTS_MAX, Weight};
 
-use super::{ChurnPlan, Disks, Links, Measure, Plan, Protocol, RuntimePlan, keys::ten_seconds};
+use super::{ChurnPlan, Disks, Links, Measure, Plan, Protocol, RuntimePlan, ten_seconds};
 use crate::placement::{Algorithm, Fit, POINTS_MAX, Study};
 
 /// The maximum number of (slot, node) pairs. Plain rendezvous hashing scores all of them, about 40 million a second.

@@ -33,7 +33,7 @@ fn refused(change: impl Fn(&str) -> String) -> String {
 #[test]
 fn a_plan_is_read_and_its_points_are_all_combinations() {
     let (text, plan) = PlanText::parse(SMALL).unwrap();
-    assert_eq!((plan.cluster.nodes, plan.warm_up), (5, keys::ten_seconds()));
+    assert_eq!((plan.cluster.nodes, plan.warm_up), (5, ten_seconds()));
     let points = plan.sweep.points();
     assert_eq!(points.len(), 4);
     let last = text.with(&points[3]).unwrap();
