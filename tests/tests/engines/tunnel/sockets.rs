@@ -163,34 +163,30 @@ fn packet_scene(
     seen
 }
 
-/// Sends each possible pair of bytes, so that each checksum occurs. Returns the size of the first loss.
-fn lost_of_all_checksums(client: &Container<'_>, server: &Container<'_>, to: IpAddr) -> usize {
+/// Whether a UDP packet arrives over IPv6 if its checksum comes out as 0, as that of one packet in 65,535 does.
+fn passes_zero_checksum(client: &Container<'_>, server: &Container<'_>) -> bool {
     let [sender, receiver] = [client, server].map(|container| {
         container
-            .inside(|| UdpSocket::bind(("::", 0)))
+            .inside(|| UdpSocket::bind((container.addresses[1], 0)))
             .expect("a free port")
     });
+    let ends = [&sender, &receiver].map(|socket| match socket.local_addr() {
+        Ok(SocketAddr::V6(end)) => end,
+        other => panic!("{other:?}"),
+    });
+    let (protocol, length) = (17, 10);
+    let words = ends
+        .iter()
+        .flat_map(|end| end.ip().segments().into_iter().chain([end.port()]));
+    let sum: u32 = words.chain([protocol, length, length]).map(u32::from).sum();
+    let rest = u16::try_from(0xffff - sum % 0xffff).expect("16 bits");
+    sender
+        .send_to(&rest.to_be_bytes(), ends[1])
+        .expect("it is sent");
     receiver
         .set_read_timeout(Some(SOON / 6))
         .expect("a timeout");
-    sender
-        .connect((to, receiver.local_addr().expect("an address").port()))
-        .expect("a route");
-    let lost_of = |burst: &[u16]| {
-        for number in burst {
-            sender.send(&number.to_be_bytes()).expect("it is sent");
-        }
-        burst.len()
-            - burst
-                .iter()
-                .take_while(|_| uninterrupted(|| receiver.recv(&mut [0; 2])).is_ok())
-                .count()
-    };
-    Vec::from_iter(0..=u16::MAX)
-        .chunks(64)
-        .map(lost_of)
-        .find(|lost| *lost > 0)
-        .unwrap_or(0)
+    uninterrupted(|| receiver.recv(&mut [0; 2])).is_ok()
 }
 
 fn pings(client: &Container<'_>, to: IpAddr) -> [bool; 3] {
@@ -274,9 +270,7 @@ fn compare(lab: &Lab, options: &str) {
             "seed {seed}, itself"
         );
     }
-    for to in &ways[..2] {
-        assert_eq!(lost_of_all_checksums(&client, &server, *to), 0, "{to}");
-    }
+    assert!(passes_zero_checksum(&client, &server));
     for to in ways {
         assert_eq!(pings(&client, to), pings(&near, plain.addresses[0]), "{to}");
     }
