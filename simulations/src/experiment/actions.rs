@@ -234,6 +234,22 @@ fn outside(world: &World, plan: &Plan, which: &Which, number: u32) -> Vec<usize>
     }
 }
 
+/// A service without slots would look as if it were always available.
+pub(super) fn check_constraints(world: &World, plan: &Plan) -> Result<(), String> {
+    let nodes = plan.cluster.nodes;
+    match plan
+        .services
+        .iter()
+        .find(|one| one.tasks(nodes) > 0 && expected_tasks(world, plan, one) == 0)
+    {
+        Some(one) => Err(format!(
+            "no node meets the constraints of service {:?}",
+            one.name
+        )),
+        None => Ok(()),
+    }
+}
+
 fn expected_tasks(world: &World, plan: &Plan, service: &ServicePlan) -> u64 {
     let spec: ServiceSpec = serde_json::from_value(plan.spec_of(service)).unwrap_or_default();
     let suitable = world

@@ -130,6 +130,7 @@ fn run_agents(plan: &Plan, seed: u64, own: Option<Starter>) -> Result<RunRecord,
     }
     let plan = &*plan.with_outages(seed)?;
     let mut world = setting::world(plan, seed, own)?;
+    actions::check_constraints(&world, plan)?;
     setting::warm_up(&mut world, plan, seed);
     let begin = world.now();
     world.traffic = crate::Traffic::default();

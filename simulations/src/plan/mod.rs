@@ -196,6 +196,13 @@ impl Plan {
                     "has both replicas and replicas_per_node: use only one of them",
                 ));
             }
+            let singleton = self.extras_of(service).labels.get("shoal.singleton");
+            if singleton.is_some_and(|value| value == "true") && self.cluster.start != Start::Joined
+            {
+                return Err(wrong(
+                    "a prepared cluster has no voters for a singleton: set cluster.start = \"joined\"",
+                ));
+            }
             let per_node = service.replicas_per_node.unwrap_or(1.0);
             if !(0.0..=1_000.0).contains(&per_node) {
                 return Err(wrong("replicas_per_node must be 0 to 1,000"));

@@ -113,7 +113,10 @@ fn check_comparisons(plan: &Plan) -> Result<(), PlanError> {
 /// Sets a field by its dotted key. A number is the position in a list, from 0.
 fn set(table: &mut toml::Table, key: &str, value: toml::Value) -> Result<(), PlanError> {
     let wrong = |what: &str| PlanError::new(format!("{key}: {what}"));
-    let mut parts = key.split('.').peekable();
+    // The name of a label may have dots. It is in quotes then, and comes last.
+    let quoted = key.strip_suffix('"').and_then(|key| key.split_once(".\""));
+    let (path, last) = quoted.map_or((key, None), |(path, last)| (path, Some(last)));
+    let mut parts = path.split('.').chain(last).peekable();
     let mut at: &mut toml::Table = table;
     while let Some(part) = parts.next() {
         if parts.peek().is_none() {

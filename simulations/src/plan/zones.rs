@@ -7,7 +7,7 @@ use std::{
 
 use shoal_scheduler::spec::zone;
 
-use super::{Links, Plan, extras::ZonePlan};
+use super::{Links, Plan, Which, extras::ZonePlan};
 use crate::links::Nat;
 
 pub(crate) struct Site<'a> {
@@ -78,6 +78,9 @@ impl Plan {
         let mut names = BTreeSet::new();
         for site in self.sites() {
             site.plan.uplink.as_ref().map(Links::build).transpose()?;
+            if site.plan.labels.contains_key(zone::LABEL) {
+                return Err(format!("labels can't set {}: use name", zone::LABEL));
+            }
             if site.machines.start == 0 && site.plan.nat != Nat::None {
                 return Err("all nodes join through machine 1, so it can't be behind a NAT: raise cluster.nodes".to_owned());
             }
@@ -85,13 +88,29 @@ impl Plan {
                 return Err(format!("two have the name {}", site.name));
             }
         }
-        match self
+        let of_faults = &self.extras().fault_zones;
+        if of_faults
+            .keys()
+            .any(|place| self.faults[*place].machines != Which::Count(1))
+        {
+            return Err("a fault has both zone and machines: use only one of them".to_owned());
+        }
+        let first = self
             .extras()
-            .fault_zones
+            .services
             .values()
+            .filter_map(|one| one.labels.get("shoal.first_zones"));
+        let first = first
+            .flat_map(|list| list.split(','))
+            .map(str::trim)
+            .filter(|name| !["", zone::DEFAULT].contains(name));
+        match first
+            .chain(of_faults.values().map(String::as_str))
             .find(|name| !names.contains(*name))
         {
-            Some(name) => Err(format!("a fault names {name:?}, which does not exist")),
+            Some(name) => Err(format!(
+                "a fault or a service names {name:?}, which does not exist. With count, the names are NAME-1 and so on"
+            )),
             None => Ok(()),
         }
     }

@@ -59,3 +59,41 @@ fn a_plan_has_labels_constraints_updates_and_faults_of_zones() {
         faults = [{{ kind = 'partition', zone = 'shop-2', at = '1 min' }}]\n{}", layout(3, "labels.kind = 'shop'")));
     assert_eq!((got["tasks_started"], got["copies_max"]), (5.0, 1.0));
 }
+
+#[test]
+fn mistakes_that_would_start_no_task_are_errors() {
+    let text = format!(
+        "title = ''\nduration = '1 s'\nmeasure = ['traffic']
+        services = [{{ name = 'till', replicas = 1, labels = {{ 'shoal.per' = 'zone' }} }}]
+        faults = [{{ kind = 'partition', zone = 'shop-1' }}]\n{}",
+        layout(1, "")
+    );
+    let (text, _) = PlanText::parse(&text).unwrap();
+    for (key, value, words) in [
+        (
+            r#"services.0.labels."shoal.singleton""#,
+            "true".into(),
+            "no voters",
+        ),
+        (
+            r#"services.0.labels."shoal.first_zones""#,
+            "shop".into(),
+            "does not exist",
+        ),
+        (r#"zones.0.labels."shoal.zone""#, "x".into(), "use name"),
+        ("faults.0.machines", 2.into(), "both zone and machines"),
+        (
+            "services.0.constraints",
+            vec!["node.labels.a==b"].into(),
+            "no node meets",
+        ),
+    ] {
+        let plan = text
+            .with(&[(key.to_owned(), value)])
+            .map_err(|error| error.to_string());
+        let error = plan
+            .and_then(|plan| experiment::run(&plan, 0).map(drop))
+            .unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+}
