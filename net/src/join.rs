@@ -84,11 +84,13 @@ pub enum JoinRefusal {
     )]
     UnknownToken,
     /// The token has expired.
-    #[error("the token has expired; make a new one with `shoal token create`")]
+    #[error(
+        "the token has expired; make a new one with `shoal token create` (in a fleet, with `--zone`)"
+    )]
     Expired,
     /// The token has admitted as many nodes as it may.
     #[error(
-        "the token is used up; make a new one with `shoal token create`, and add `--uses N` if several machines share it"
+        "the token is used up; make a new one with `shoal token create`, and add `--uses N` if several machines share it (in a fleet, also `--zone`)"
     )]
     UsedUp,
     /// The joining node doesn't hold the token's secret.

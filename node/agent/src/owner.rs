@@ -18,6 +18,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use shoal_api::monitor::Zones;
 use shoal_api::{NodeState, Reach};
 use shoal_api_types::protection::DataState;
 use shoal_host::{
@@ -204,7 +205,7 @@ impl Owner {
                 Some(question) = sources.requests.questions.recv() => self.answer_question(question),
                 Some(reply) = sources.requests.zones.recv() => {
                     // The caller may be gone.
-                    let _ = reply.send(self.peer.zones());
+                    let _ = reply.send(Zones { states: self.peer.zones(), of_tokens: self.peer.token_zones() });
                 }
                 Some(request) = sources.requests.leaving.recv() => self.leave(request),
                 Some(request) = sources.requests.entering.recv() => self.enter(request, &sources.addresses),

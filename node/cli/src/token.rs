@@ -28,8 +28,13 @@ const LAYOUT: Layout = Layout {
         ("Used", "USED"),
         ("Uses", "USES"),
         ("Standing", "STANDING"),
+        ("Zone", "ZONE"),
     ],
     quiet: "ID",
+};
+const WITH_ZONES: Layout = Layout {
+    table: "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Used}}\t{{.Uses}}\t{{.Standing}}\t{{.Zone}}",
+    ..LAYOUT
 };
 
 /// Subcommands of `token`.
@@ -127,6 +132,7 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
             ("CreatedAt", human::ago(&token.created_at, now)),
             ("Expires", expiry(token, now)),
             ("Uses", uses),
+            ("Zone", token.zone.clone().unwrap_or_default()),
             (
                 "Standing",
                 if is_standing { "yes" } else { "no" }.to_owned(),
@@ -135,7 +141,12 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
         row.insert("Used".into(), token.used.into());
         row
     });
-    args.print(&mut session.out, &LAYOUT, rows.collect())
+    let has_zones = tokens.iter().any(|token| token.zone.is_some());
+    args.print(
+        &mut session.out,
+        if has_zones { &WITH_ZONES } else { &LAYOUT },
+        rows.collect(),
+    )
 }
 
 /// When a token expires, in words.

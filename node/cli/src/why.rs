@@ -35,11 +35,15 @@ enum WhyFormat {
 }
 
 /// Runs the command.
-pub(crate) async fn run(session: &mut Session, args: WhyArgs) -> Result<(), CliError> {
+pub(crate) async fn run(session: &mut Session, mut args: WhyArgs) -> Result<(), CliError> {
     if let Some((subject, zone)) = args.subject.split_once('@') {
-        return Err(CliError::failed(harmless(&format!(
-            "each zone places its own tasks: type `shoal why {subject}` on a machine of {zone}"
-        ))));
+        let own = Target::new("/nodes").segment(&crate::tasks::own_node(session).await?);
+        if crate::zone::of(&session.client.get(own).await?) != zone {
+            return Err(CliError::failed(harmless(&format!(
+                "each zone places its own tasks: type `shoal why {subject}` on a machine of {zone}"
+            ))));
+        }
+        args.subject = subject.to_owned();
     }
     let path = Target::new("/shoal/v1/why");
     let target = match split_slot(&args.subject) {

@@ -8,6 +8,7 @@ use std::{
 
 use shoal_membership::{Membership, NodeId, PublicKey};
 
+use super::knowledge::desired::zones::zone_in;
 use super::{
     Peer, Queue, Snapshot,
     knowledge::desired::files::File,
@@ -107,6 +108,22 @@ impl Peer {
             zone.voters = super::leases::voters_of_zone(&self.known, &zone.name);
         }
         zones
+    }
+
+    /// The zones of the join tokens that have one, by the tokens' ids.
+    #[must_use]
+    pub fn token_zones(&self) -> std::collections::BTreeMap<String, String> {
+        let tokens = self
+            .registry()
+            .of_kind("default", crate::registry::kind::TOKEN);
+        tokens
+            .filter_map(|(key, _, written)| {
+                Some((
+                    key.name.clone(),
+                    zone_in(written.write.payload.as_deref()?)?,
+                ))
+            })
+            .collect()
     }
 
     /// This node's state as a voter of its zone. The driver stores it with each `Effect::Keep`, in the same write. If it does not,

@@ -200,6 +200,30 @@ fn an_image_resumes_after_an_outage(lab: &Lab) {
 }
 
 #[test]
+fn misspelt_zones_get_a_warning() {
+    let Some(lab) = &Lab::shops(2, "cone", false) else {
+        return;
+    };
+    lab.run(&["agent", "1"]).ok();
+    for (command, words) in [
+        ("node update --zone shpo m1", "zone shpo is new"),
+        (
+            "service create --name a --label shoal.per=zone --constraint node.labels.shoal.zone==shop scratch sleep 999",
+            "runs in no zone",
+        ),
+        (
+            "service update --constraint-rm node.labels.shoal.zone==shop a",
+            "converged",
+        ),
+        ("why a.1@shpo", "m1"),
+        ("why a.1@shop", "on a machine of shop"),
+    ] {
+        let said = on(lab, 1, &format!("shoal {command} 2>&1"));
+        assert!(said.out.contains(words), "{said:?}");
+    }
+}
+
+#[test]
 fn a_token_gives_its_zone_also_in_a_locked_cluster() {
     let Some(lab) = &Lab::shops(2, "cone", false) else {
         return;
@@ -214,6 +238,7 @@ fn a_token_gives_its_zone_also_in_a_locked_cluster() {
     on(lab, 1, &format!("ssh-keygen -qt ed25519 -N '' -f key; shoal user add ada --key key.pub --role admin; {admin} cluster lock")).ok();
     on(lab, 1, "shoal token create --zone shop-1").refused(&["locked"]);
     let token = on(lab, 1, &format!("{admin} token create --zone shop-1"));
+    assert!(on(lab, 1, "shoal token ls").ok().ends_with("shop-1"));
     on(lab, 2, &format!("shoal join {}", token.ok())).ok();
     soon(
         lab,

@@ -45,6 +45,8 @@ objects! {
         uses: Option<u32>,
         used: u32,
         standing: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        zone: Option<String>,
     }
 
     pub struct NewToken {

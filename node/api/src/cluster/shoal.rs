@@ -118,10 +118,24 @@ fn unanswered(port: u16, spec: &ServiceSpec) -> Option<String> {
 /// `GET /shoal/v1/tokens`
 pub(crate) async fn tokens(State(handle): State<Handle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
-    body::json(&view.tokens.iter().map(token_object).collect::<Vec<_>>())
+    // An agent that is still joining has no tokens, and answers no question.
+    let mut zones = match view.tokens.is_empty() {
+        true => Default::default(),
+        false => {
+            super::zones::ask(&handle)
+                .await
+                .unwrap_or_default()
+                .of_tokens
+        }
+    };
+    body::json(&Vec::from_iter(
+        view.tokens
+            .iter()
+            .map(|token| token_object(token, zones.remove(&token.id))),
+    ))
 }
 
-fn token_object(token: &TokenView) -> Token {
+fn token_object(token: &TokenView, zone: Option<String>) -> Token {
     Token {
         id: token.id.clone(),
         created_at: rfc3339(token.created_at),
@@ -129,6 +143,7 @@ fn token_object(token: &TokenView) -> Token {
         uses: token.uses,
         used: token.used,
         standing: token.is_standing,
+        zone,
     }
 }
 

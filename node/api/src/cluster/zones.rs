@@ -12,14 +12,13 @@ use crate::{
         orders::{answer, enqueue},
     },
     http::{body, error::ApiError},
+    monitor::Zones,
 };
 
 /// `GET /shoal/v1/zones`
 pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiError> {
-    let (reply, outcome) = oneshot::channel();
-    enqueue(&handle.monitor.zones, reply).await?;
     let mut all = json!(Vec::from_iter(
-        answer(outcome).await?.into_iter().map(object)
+        ask(&handle).await?.states.into_iter().map(object)
     ));
     if let Some(person) = &handle.person {
         person.show(&mut all);
@@ -33,6 +32,12 @@ pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiE
         .iter_mut()
         .for_each(|zone| zone.services.retain(|one| visible.contains(&one.name)));
     body::json(&zones)
+}
+
+pub(super) async fn ask(handle: &Handle) -> Result<Zones, ApiError> {
+    let (reply, outcome) = oneshot::channel();
+    enqueue(&handle.monitor.zones, reply).await?;
+    answer(outcome).await
 }
 
 fn object(zone: ZoneView) -> Zone {

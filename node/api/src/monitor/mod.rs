@@ -53,7 +53,14 @@ pub struct Monitor {
     pub zones: mpsc::Sender<ZonesReply>,
 }
 
-pub type ZonesReply = oneshot::Sender<Vec<shoal_scheduler::view::ZoneView>>;
+pub type ZonesReply = oneshot::Sender<Zones>;
+
+#[derive(Default)]
+pub struct Zones {
+    pub states: Vec<shoal_scheduler::view::ZoneView>,
+    /// The zones of join tokens, by their ids.
+    pub of_tokens: BTreeMap<String, String>,
+}
 
 impl Monitor {
     /// Without an endpoint, nothing is known about links to other nodes.

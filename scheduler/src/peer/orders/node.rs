@@ -47,6 +47,12 @@ pub(super) fn draft_node_update(
         let payload = desired.json_over(&key, &wanted);
         draft.writes.push((key, payload));
     }
+    if wanted.zone() != known.zone() && desired.catalog.nodes_in(wanted.zone()).is_empty() {
+        draft.warnings.push(format!(
+            "zone {} is new: this is its only node",
+            wanted.zone()
+        ));
+    }
     draft.id = node.to_string();
     Ok(draft)
 }

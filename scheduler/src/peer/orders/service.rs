@@ -102,6 +102,9 @@ fn create(
     }
     add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
+    draft
+        .warnings
+        .extend(crate::peer::planning::zones::warning(known, &spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }
@@ -179,6 +182,9 @@ pub(super) fn draft_update(
     }
     add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
+    draft
+        .warnings
+        .extend(crate::peer::planning::zones::warning(known, &spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }

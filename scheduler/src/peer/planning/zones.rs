@@ -114,3 +114,17 @@ fn reported(known: &Knowledge, service: &Service, nodes: &[NodeId]) -> ZoneSeen 
         ..seen
     }
 }
+
+/// Warns about a service for each zone that no zone can run. It has no slots, so no pending task would show that.
+pub(crate) fn warning(known: &Knowledge, spec: &crate::spec::ServiceSpec) -> Option<String> {
+    let mut nodes = known.desired.catalog.zones().values().flatten();
+    (spec.is_per_zone()
+        && !nodes
+            .any(|node| placement::meets_constraints(spec, *node, &placement_node(known, node))))
+    .then(|| {
+        format!(
+            "no node meets the constraints of {}, so it runs in no zone yet",
+            spec.name
+        )
+    })
+}
