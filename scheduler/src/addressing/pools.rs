@@ -14,6 +14,9 @@ const RANGES: [Ipv4Net; 2] = [
     Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 8),
     Ipv4Net::new_assert(Ipv4Addr::new(172, 16, 0, 0), 12),
 ];
+/// The part of these ranges that new networks use first. Compose files that name a subnet mostly name a low one, such as
+/// `10.42.42.0/24`, which Docker leaves free.
+const PREFERRED: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 128, 0, 0), 9);
 /// The prefix lengths of subnets in these ranges. A longer one is used if the range has no free subnet with a shorter
 /// one.
 const PREFIXES: [u8; 3] = [16, 20, 24];
@@ -97,9 +100,13 @@ pub fn choose_subnet(
     let is_free_of =
         |used: &BTreeSet<Ipv4Net>, subnet: &Ipv4Net| !used.iter().any(|one| overlap(one, subnet));
     let is_unused = |subnet: &Ipv4Net| is_free_of(of_others, subnet);
-    let everywhere = pools.first_free(network.0, |subnet| {
-        is_unused(subnet) && is_free_of(of_machines, subnet)
-    });
+    let preferred =
+        (pools.ranges == RANGES).then(|| subnets_of(PREFERRED, pools.prefixes[0], network.0));
+    let mut candidates = preferred
+        .into_iter()
+        .flatten()
+        .chain(pools.subnets(network.0));
+    let everywhere = candidates.find(|subnet| is_unused(subnet) && is_free_of(of_machines, subnet));
     everywhere.or_else(|| pools.first_free(network.0, is_unused))
 }
 
@@ -120,15 +127,36 @@ mod tests {
     #[test]
     fn a_subnet_avoids_other_networks_and_the_ranges_of_machines() {
         let pools = Pools::default();
-        assert_eq!(chosen(&pools, &[], &[]), "10.5.0.0/16");
-        assert_eq!(chosen(&pools, &["10.5.9.0/24"], &[]), "10.6.0.0/16");
-        assert_eq!(chosen(&pools, &[], &["10.4.0.0/14"]), "10.8.0.0/16");
+        assert_eq!(chosen(&pools, &[], &[]), "10.133.0.0/16");
+        assert_eq!(chosen(&pools, &["10.133.9.0/24"], &[]), "10.134.0.0/16");
+        assert_eq!(chosen(&pools, &[], &["10.132.0.0/14"]), "10.136.0.0/16");
+        assert_eq!(chosen(&pools, &[], &["10.128.0.0/9"]), "10.5.0.0/16");
         let most = ["10.0.0.0/9", "10.128.0.0/10", "10.192.0.0/10"];
         assert_eq!(chosen(&pools, &most, &[]), "172.21.0.0/16");
         // A machine uses the whole pool. The others can still have the subnet.
         let all = ["10.0.0.0/8", "172.16.0.0/12"];
         assert_eq!(chosen(&pools, &["10.5.0.0/16"], &all), "10.6.0.0/16");
         assert_eq!(chosen(&pools, &all, &[]), "");
+    }
+
+    #[test]
+    fn a_hundred_networks_leave_the_subnets_of_compose_files_free() {
+        let in_files = nets(&[
+            "10.0.0.0/24",
+            "10.42.42.0/24",
+            "10.100.0.0/16",
+            "172.20.0.0/24",
+        ]);
+        let mut taken = BTreeSet::new();
+        for id in 0..100 {
+            let subnet =
+                choose_subnet(&Pools::default(), NetworkId(id * 7), &taken, &nets(&[])).unwrap();
+            assert!(
+                !in_files.iter().any(|one| overlap(one, &subnet)),
+                "{subnet}"
+            );
+            assert!(taken.insert(subnet));
+        }
     }
 
     #[test]

@@ -380,12 +380,12 @@ mod tests {
     fn a_new_network_has_a_subnet_that_no_machine_uses() {
         let (mut known, _) = knowledge(1, &[1, 2], at(0, 0));
         let free = known.desired.free_subnet(NetworkId(5)).unwrap();
-        assert_eq!(free.to_string(), "10.5.0.0/16");
+        assert_eq!(free.to_string(), "10.133.0.0/16");
         let facts = Key::system(kind::FACTS, secret(1).node_id().to_string());
-        let used = r#"{"UsedRanges":["10.5.7.0/24"]}"#;
+        let used = r#"{"UsedRanges":["10.133.7.0/24"]}"#;
         put(&mut known, facts, Some(used.into()));
         let free = known.desired.free_subnet(NetworkId(5)).unwrap();
-        assert_eq!(free.to_string(), "10.6.0.0/16");
+        assert_eq!(free.to_string(), "10.134.0.0/16");
         let network = |subnet: &str| {
             format!(r#"{{"ID":"{NETWORK}","CreatedAt":0,"Spec":{{"Name":"back"}}{subnet}}}"#)
         };
