@@ -27,6 +27,7 @@ mod knowing;
 pub(super) mod leased;
 pub(super) mod life;
 pub(super) mod nodes;
+mod placing;
 pub(super) mod plan;
 mod revisions;
 pub(super) mod tasks;

@@ -102,9 +102,7 @@ fn create(
     }
     add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
-    draft
-        .warnings
-        .extend(crate::peer::planning::zones::warning(known, &spec));
+    draft.warnings.extend(known.no_zone_warning(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }
@@ -182,9 +180,7 @@ pub(super) fn draft_update(
     }
     add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
-    draft
-        .warnings
-        .extend(crate::peer::planning::zones::warning(known, &spec));
+    draft.warnings.extend(known.no_zone_warning(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }

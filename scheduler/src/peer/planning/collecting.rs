@@ -12,7 +12,7 @@ use shoal_membership::{
     codec,
 };
 
-use crate::spec::{Availability, ServiceSpec, zone};
+use crate::spec::ServiceSpec;
 use crate::{
     job::Job,
     observed::{REFUSALS_MAX, Refusal, Topic},
@@ -76,7 +76,7 @@ fn revision_for_nodes(known: &Knowledge) -> u64 {
 /// they are compared directly.
 fn is_current(known: &Knowledge, eligible: &EligibleNodes) -> bool {
     let me = known.me();
-    let own = known.is_eligible(&me).then(|| placement_node(known, &me));
+    let own = known.is_eligible(&me).then(|| known.placement_node(&me));
     eligible.based_on == Some(revision_for_nodes(known))
         && eligible.nodes.get(&me) == own.as_ref()
         && !bugs::is(Bug::CapFromLiveAverage)
@@ -92,7 +92,7 @@ fn eligible_nodes(known: &Knowledge) -> EligibleNodes {
         nodes.remove(gone);
     }
     for id in &ids {
-        let node = placement_node(known, id);
+        let node = known.placement_node(id);
         if before.get(id) != Some(&node) {
             nodes.insert(*id, node);
         }
@@ -105,42 +105,6 @@ fn eligible_nodes(known: &Knowledge) -> EligibleNodes {
         may_refuse: ids.iter().copied().filter(may_refuse).collect(),
         drawing: ids.iter().copied().filter(|id| known.draws(id)).collect(),
     }
-}
-
-pub(super) fn placement_node(known: &Knowledge, id: &NodeId) -> Arc<placement::Node> {
-    let Some(node) = known.desired.catalog.roster().get(id) else {
-        return Arc::default();
-    };
-    let addresses = known.nodes.addresses_of(id);
-    let mut labels = node.spec.labels.clone();
-    if known.desired.catalog.uses_zones() {
-        labels.insert(zone::LABEL.to_owned(), node.spec.zone().to_owned());
-    }
-    // An unreachable node keeps its slots. If most zones are on this side, it gets no new ones.
-    let is_cut_off = known.nodes.uplinks.majority_since.is_some()
-        && known.nodes.presence.unreachable_since(id).is_some();
-    if bugs::is(Bug::CapFromLiveAverage) {
-        let own_load = known.live_slots_of(&known.me()).len();
-        let weight = match *id == known.me() {
-            true => 1,
-            false => 1 + 3 * own_load,
-        };
-        labels.insert("shoal.weight".into(), weight.to_string());
-    }
-    Arc::new(placement::Node {
-        hostname: known
-            .desired
-            .name_for_constraints(id, &node.facts.hostname)
-            .to_owned(),
-        addresses: addresses.iter().map(|address| address.ip()).collect(),
-        labels,
-        facts: node.facts.clone(),
-        availability: match node.spec.availability {
-            Availability::Active if is_cut_off => Availability::Pause,
-            other => other,
-        },
-        is_demoted: known.desired.registry.trust().is_demoted(id),
-    })
 }
 
 fn all_refusals(
@@ -265,7 +229,7 @@ fn in_own_zone(known: &Knowledge, spec: Arc<ServiceSpec>) -> Arc<ServiceSpec> {
         .desired
         .neighbours()
         .iter()
-        .any(|id| placement::meets_constraints(&spec, *id, &placement_node(known, id)));
+        .any(|id| placement::meets_constraints(&spec, *id, &known.placement_node(id)));
     placement::in_zone(&spec, is_wanted.then(|| known.desired.zone()))
 }
 

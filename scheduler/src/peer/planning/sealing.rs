@@ -15,7 +15,6 @@ use std::{
 
 use shoal_membership::{NodeId, PublicKey};
 
-use super::collecting;
 use crate::{
     file::SealedKeys,
     peer::{
@@ -250,7 +249,7 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
     let is_for_snapshots = labels.iter().any(|label| spec.labels.contains_key(*label));
     let is_for_managers = is_certificate || of_sites.is_some() || is_for_snapshots;
     let may_run = |node: &NodeId| {
-        let known = collecting::placement_node(known, node);
+        let known = known.placement_node(node);
         users.iter().any(|service| {
             let previous = service.previous.as_ref().map(|one| &one.spec);
             let mut specs = std::iter::once(&service.spec).chain(previous);

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_membership::{NodeId, ServiceId};
 
-use super::collecting::placement_node;
 use crate::{
     peer::knowledge::{Knowledge, desired::service::Service},
     placement,
@@ -22,7 +21,7 @@ pub(crate) fn suits(known: &Knowledge, service: ServiceId, node: &NodeId) -> boo
         .get(&service)
         .is_some_and(|one| {
             one.spec.task_template.placement.constraints.is_empty()
-                || placement::meets_constraints(&one.spec, *node, &placement_node(known, node))
+                || placement::meets_constraints(&one.spec, *node, &known.placement_node(node))
         })
 }
 
@@ -113,18 +112,4 @@ fn reported(known: &Knowledge, service: &Service, nodes: &[NodeId]) -> ZoneSeen 
         failed: failed.into_values().collect(),
         ..seen
     }
-}
-
-/// Warns about a service for each zone that no zone can run. It has no slots, so no pending task would show that.
-pub(crate) fn warning(known: &Knowledge, spec: &crate::spec::ServiceSpec) -> Option<String> {
-    let mut nodes = known.desired.catalog.zones().values().flatten();
-    (spec.is_per_zone()
-        && !nodes
-            .any(|node| placement::meets_constraints(spec, *node, &placement_node(known, node))))
-    .then(|| {
-        format!(
-            "no node meets the constraints of {}, so it runs in no zone yet",
-            spec.name
-        )
-    })
 }
