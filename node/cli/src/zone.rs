@@ -87,6 +87,24 @@ pub(crate) fn notes(zones: &[Zone], service: &str) -> Vec<String> {
         .collect()
 }
 
+/// Names the zones that are offline, below a list that counts tasks.
+pub(crate) async fn tell_offline(session: &mut Session) -> Result<(), CliError> {
+    let zones: Vec<Zone> = session.client.get(PATH).await?;
+    let offline = Vec::from_iter(
+        zones
+            .iter()
+            .filter(|zone| zone.nodes_up == 0)
+            .map(|zone| zone.name.as_str()),
+    );
+    if offline.is_empty() {
+        return Ok(());
+    }
+    session.out.note(&format!(
+        "Offline zones, whose tasks may still run: {}",
+        offline.join(", ")
+    ))
+}
+
 /// The zone of a node.
 pub(crate) fn of(node: &Node) -> &str {
     shoal_scheduler::spec::zone::of(&node.spec.labels)

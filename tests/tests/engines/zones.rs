@@ -150,6 +150,11 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
         "shoal zone ls --format '{{.State}}' | xargs",
         "online degraded offline",
     );
+    let lists = on(lab, 1, "shoal node ls | grep m5; shoal service ls");
+    assert!(
+        lists.out.contains(" shop-2 ") && lists.err.contains("may still run: shop-2\n"),
+        "{lists:?}"
+    );
     for command in ["update --env-add PRICES=3", "ps"] {
         let said = on(lab, 1, &format!("shoal service {command} shop_till 2>&1"));
         assert!(

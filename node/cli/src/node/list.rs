@@ -41,12 +41,21 @@ const OWN_WITH_WORKERS: Layout = Layout {
     quiet: "ID",
 };
 
+/// Shoal's columns if some of the listed nodes were given a zone.
+const OWN_WITH_ZONES: Layout = Layout {
+    table: "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t\
+            {{.Availability}}\t{{.ManagerStatus}}\t{{.Zone}}\t{{.Address}}\t{{.Version}}\t{{.EngineVersion}}",
+    headers: HEADERS,
+    quiet: "ID",
+};
+
 const HEADERS: &[(&str, &str)] = &[
     ("ID", "ID"),
     ("Self", ""),
     ("Hostname", "HOSTNAME"),
     ("Status", "STATUS"),
     ("Availability", "AVAILABILITY"),
+    ("Zone", "ZONE"),
     ("Address", "ADDRESS"),
     ("Version", "VERSION"),
     ("ManagerStatus", "MANAGER STATUS"),
@@ -79,7 +88,13 @@ pub(crate) async fn run(session: &mut Session, args: LsArgs) -> Result<(), CliEr
     let rows = nodes.iter().map(|node| row(node, &info)).collect();
     let is_own = nodes.iter().any(|node| node.shoal.is_some());
     let has_workers = nodes.iter().any(|node| node.manager_status.is_none());
+    let has_zones = nodes.iter().any(|node| {
+        node.spec
+            .labels
+            .contains_key(shoal_scheduler::spec::zone::LABEL)
+    });
     let layout = match (is_own, has_workers) {
+        (true, _) if has_zones => &OWN_WITH_ZONES,
         (true, false) => &OWN,
         (true, true) => &OWN_WITH_WORKERS,
         _ => &DOCKERS,
@@ -162,6 +177,7 @@ fn row(node: &Node, info: &Info) -> Row {
             .or(extras.addresses.first())
             .map_or("", String::as_str);
         row.insert("Address".into(), harmless(address).into());
+        row.insert("Zone".into(), harmless(crate::zone::of(node)).into());
         row.insert("Version".into(), harmless(&extras.version).into());
     }
     let is_self = !own.is_empty() && node.id == own;

@@ -66,6 +66,9 @@ pub(crate) async fn print(
     args.list.print(&mut session.out, &LAYOUT, rows)?;
     if args.list.is_table() {
         failures::print_names(session, &services).await?;
+        if services.iter().any(|service| service.spec.is_per_zone()) {
+            crate::zone::tell_offline(session).await?;
+        }
     }
     Ok(services.len())
 }
