@@ -145,9 +145,15 @@ pub fn states(
             let of_certificate = match (certificate, uncertified(view, &host)) {
                 _ if is_plain => None,
                 (Some(facts), None) => facts.fault(issuer, now),
-                (Some(facts), Some(why)) => facts.fault(issuer, now).map(|(health, words)| {
-                    (health, format!("{words}, and can't be renewed: {why}"))
-                }),
+                (Some(facts), Some(why)) => facts
+                    .fault(issuer, now)
+                    .map(|(health, words)| {
+                        (health, format!("{words}, and can't be renewed: {why}"))
+                    })
+                    .or_else(|| {
+                        matches!(issuer, Issuer::Given(_))
+                            .then(|| (Health::Warning, why.to_owned()))
+                    }),
                 (None, Some(why)) => {
                     Some((Health::Broken, format!("it has no certificate: {why}")))
                 }

@@ -115,6 +115,30 @@ fn broken_sites_are_a_warning_a_metric_and_an_alarm() {
         api("timeline", end);
     }
     soon_says(lab, 2, list, "sick.example.org stopped no");
+    on(
+        lab,
+        1,
+        "echo junk | shoal secret create --label com.docker.stack.namespace=truth junk -",
+    )
+    .ok();
+    on(
+        lab,
+        1,
+        "shoal service update -d --label-add shoal.certificate=junk truth_good",
+    )
+    .ok();
+    soon_says(
+        lab,
+        2,
+        list,
+        "good.example.org warning yes Lab secret junk can't be used",
+    );
+    soon_says(
+        lab,
+        2,
+        "curl -sk --resolve good.example.org:443:127.0.0.1 https://good.example.org",
+        "hello",
+    );
     remove_stack(lab, "truth");
 }
 

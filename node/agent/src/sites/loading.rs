@@ -59,8 +59,7 @@ pub(super) async fn follow(
             certificates.send_replace(Arc::new(new));
         }
         let is_given = |host: &str| matches!(issuers.get(host), Some(Issuer::Given(_)) | None);
-        let mut of_given = given_troubles(&now, &issuers, &opened);
-        of_given.extend(
+        let mut of_given = OfHosts::from_iter(
             facts
                 .borrow()
                 .iter()
@@ -72,6 +71,7 @@ pub(super) async fn follow(
                     ))
                 }),
         );
+        of_given.extend(given_troubles(&now, &issuers, &opened, &known));
         report(&troubles, is_given, of_given);
         if let Ok(Err(_)) = tokio::time::timeout(CLOCK_CHECK_EVERY, view.changed()).await {
             return;
@@ -90,18 +90,22 @@ fn look(
 ) -> Known {
     let mut known = Known::default();
     for (host, issuer) in issuers {
-        if let Some(secret) = sites::certificate(view, host, issuer) {
-            if !opened.contains_key(&secret.id)
-                && let Some(result) = open(secret, vault)
-            {
-                if let Err(error) = &result {
-                    tracing::warn!(host, secret = %secret.spec.name, %error, "can't use the certificate of a website");
-                }
-                opened.insert(secret.id, result);
+        let newest = sites::certificate(view, host, issuer);
+        if let Some(secret) = newest
+            && !opened.contains_key(&secret.id)
+            && let Some(result) = open(secret, vault)
+        {
+            if let Err(error) = &result {
+                tracing::warn!(host, secret = %secret.spec.name, %error, "can't use the certificate of a website");
             }
-            if let Some(id) = usable_id(secret.id, before.of_hosts.get(host), opened) {
-                known.of_hosts.insert(host.clone(), id);
-            }
+            opened.insert(secret.id, result);
+        }
+        if let Some(id) = usable_id(
+            newest.map(|secret| secret.id),
+            before.of_hosts.get(host),
+            opened,
+        ) {
+            known.of_hosts.insert(host.clone(), id);
         }
         if let Issuer::Acme(url) = issuer
             && let Some((_, thumbprint)) = sites::account(view, url)
@@ -113,13 +117,12 @@ fn look(
     known
 }
 
-/// The certificate that a host has now: the newest one, or the one before until this node gets the key of the newest.
-fn usable_id(newest: FileId, before: Option<&FileId>, opened: &Opened) -> Option<FileId> {
-    let is_usable = |id: &FileId| matches!(opened.get(id), Some(Ok(_)));
-    match opened.contains_key(&newest) {
-        true => Some(newest).filter(is_usable),
-        false => before.copied().filter(is_usable),
-    }
+/// The certificate that a host has now: the newest one, or the one before until this node can use the newest.
+fn usable_id(newest: Option<FileId>, before: Option<&FileId>, opened: &Opened) -> Option<FileId> {
+    newest
+        .into_iter()
+        .chain(before.copied())
+        .find(|id| matches!(opened.get(id), Some(Ok(_))))
 }
 
 /// Opens a certificate. `None`: this node has not got all parts of the secret yet.
@@ -149,18 +152,22 @@ fn given_troubles(
     view: &ClusterView,
     issuers: &BTreeMap<String, Issuer>,
     opened: &Opened,
+    known: &Known,
 ) -> OfHosts {
     let given = issuers.iter().filter_map(|(host, issuer)| {
         let Issuer::Given(name) = issuer else {
             return None;
         };
-        let words = match sites::certificate(view, host, issuer) {
+        let mut words = match sites::certificate(view, host, issuer) {
             None => format!("there is no secret {name}"),
             Some(secret) => {
                 let error = opened.get(&secret.id)?.as_ref().err()?;
                 format!("secret {name} can't be used: {error}")
             }
         };
+        if known.of_hosts.contains_key(host) {
+            words += ". The previous certificate is served until the agents restart";
+        }
         Some((host.clone(), words))
     });
     given.collect()
@@ -181,12 +188,15 @@ mod tests {
         let certificate = Certificate::from_pem(pem.as_bytes()).unwrap();
         let [first, next] = [1, 2].map(FileId);
         let mut opened = Opened::from([(first, Ok(certificate.clone()))]);
-        assert_eq!(usable_id(first, None, &opened), Some(first));
-        assert_eq!(usable_id(next, None, &opened), None);
-        assert_eq!(usable_id(next, Some(&first), &opened), Some(first));
+        assert_eq!(usable_id(Some(first), None, &opened), Some(first));
+        assert_eq!(usable_id(Some(next), None, &opened), None);
+        assert_eq!(usable_id(Some(next), Some(&first), &opened), Some(first));
         opened.insert(next, Ok(certificate));
-        assert_eq!(usable_id(next, Some(&first), &opened), Some(next));
+        assert_eq!(usable_id(Some(next), Some(&first), &opened), Some(next));
         opened.insert(next, Err("it is not PEM".into()));
-        assert_eq!(usable_id(next, Some(&first), &opened), None);
+        assert_eq!(usable_id(Some(next), Some(&first), &opened), Some(first));
+        assert_eq!(usable_id(None, Some(&first), &opened), Some(first));
+        opened.remove(&first);
+        assert_eq!(usable_id(Some(next), Some(&first), &opened), None);
     }
 }
