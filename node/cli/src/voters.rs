@@ -88,5 +88,9 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
             ("Lease", format!("{lease:?}")),
         ])
     });
-    args.print(&mut session.out, &LAYOUT, rows.collect())
+    args.print(&mut session.out, &LAYOUT, rows.collect())?;
+    if !answer.settled && !answer.voters.is_empty() {
+        session.out.note("warning: a change of the voters is not finished. Until then, leases also need most of the earlier voters")?;
+    }
+    Ok(())
 }

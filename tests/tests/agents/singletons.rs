@@ -73,6 +73,38 @@ fn a_restart_of_the_only_agent_does_not_stop_a_singleton() {
 }
 
 #[test]
+fn the_first_node_may_fail_as_soon_as_three_voters_are_listed_without_a_warning() {
+    let mut cluster = Cluster::of(3);
+    within(2 * SOON, "three voters", || {
+        let listed = cluster[1].shoal(&["voters", "ls", "--quiet"]);
+        match listed.checked()?.lines().count() == 3 && listed.err.is_empty() {
+            true => Ok(()),
+            false => Err(format!("{listed:?}")),
+        }
+    });
+    cluster[0].kill_agent();
+    create_bot(&cluster[1], "node.hostname==n2");
+    assert_eq!(cluster.processes_of("bot").len(), 1);
+}
+
+#[test]
+fn the_list_warns_until_new_voters_have_taken_over() {
+    let cluster = Cluster::of(1);
+    assert_eq!(cluster[0].shoal(&["voters", "ls"]).err, "");
+    // This starts a change of voters that lasts for two minutes.
+    cluster[0]
+        .shoal(&["voters", "update", "--lease", "2m"])
+        .ok();
+    within(SOON, "the warning", || {
+        let listed = cluster[0].shoal(&["voters", "ls"]);
+        match listed.err.contains("change of the voters is not finished") {
+            true => Ok(()),
+            false => Err(format!("{listed:?}")),
+        }
+    });
+}
+
+#[test]
 fn people_see_the_voters_and_can_change_how_long_leases_last() {
     let cluster = Cluster::of(1);
     let list = [
