@@ -373,6 +373,19 @@ impl Lab {
         })
     }
 
+    /// Waits until all machines know that three voters have taken over. Only then do leases outlive any one machine.
+    pub fn wait_for_voters(&self) {
+        within(Duration::from_secs(180), "three voters", || {
+            (1..=self.size).try_for_each(|machine| {
+                let said = self.run(&["run", &machine.to_string(), "shoal", "voters", "ls"]);
+                let able = said.checked()?.matches(" yes ").count();
+                (able == 3 && said.err.is_empty())
+                    .then_some(())
+                    .ok_or(format!("m{machine}: {said:?}"))
+            })
+        });
+    }
+
     /// The tasks of a service, also those that have ended, as `docker service ps --no-trunc` shows them.
     ///
     /// # Errors

@@ -48,10 +48,11 @@ pub(super) fn shoal(lab: &Lab, machine: usize, line: &str) -> Said {
 pub(super) fn inside(lab: &Lab, (machine, container): &(usize, String), script: &str) -> String {
     let said = within(SOON, "the end of a pause", || {
         let said = lab.engine(*machine, &["exec", container, "sh", "-c", script]);
+        // If the pause comes between the client's two requests, it prints only the status of the second.
         match said.status != 0
             && [&said.out, &said.err]
                 .iter()
-                .any(|text| text.contains("paused"))
+                .any(|text| text.contains("paused") || text.contains("received 409"))
         {
             true => Err(format!("{said:?}")),
             false => Ok(said),

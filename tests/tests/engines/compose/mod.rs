@@ -57,11 +57,6 @@ impl<'a> App<'a> {
         self.soon_on(1, script, expected);
     }
 
-    /// Waits until the cluster has three voters, so that it outlives any one machine.
-    fn wait_for_voters(&self) {
-        self.soon("shoal voters ls | grep -c yes", "3");
-    }
-
     fn soon_on(&self, machine: usize, script: &str, expected: &str) {
         within(
             SOON,

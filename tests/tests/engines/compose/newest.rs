@@ -152,7 +152,7 @@ fn a_task_has_a_limited_log_and_can_be_restarted(app: &App<'_>, machine: usize) 
 }
 
 fn an_app_is_reached_copied_and_backed_up(app: &App<'_>) {
-    app.wait_for_voters();
+    app.lab.wait_for_voters();
     app.sh("c up -d --copies 2");
     app.soon(
         "c exec db sh -c 'echo first >/data/f; cat /data/f'",
@@ -165,7 +165,13 @@ fn an_app_is_reached_copied_and_backed_up(app: &App<'_>) {
     app.soon("shoal volume ls --format '{{.Copies}}' | grep -c ,", "1");
     let set = "export RESTIC_PASSWORD=p RESTIC_REPOSITORY=repo";
     let backup = app.sh(&format!("{set}; shoal backup create"));
-    app.sh(&format!("{set}; c exec db sh -c 'echo later >/data/f'; shoal backup verify; shoal backup restore --force {backup}"));
+    app.soon(
+        "c exec db sh -c 'echo later >/data/f; cat /data/f'",
+        "later",
+    );
+    app.sh(&format!(
+        "{set}; shoal backup verify; shoal backup restore --force {backup}"
+    ));
     app.soon("c exec db cat /data/f", "first");
     let said = app.on(
         1,

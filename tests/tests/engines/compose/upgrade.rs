@@ -98,5 +98,5 @@ fn a_stack_of_format_1_keeps_its_secret_config_network_labels_and_volumes() {
             "hush\none\none",
         );
     }
-    app.wait_for_voters();
+    lab.wait_for_voters();
 }
