@@ -16,6 +16,9 @@ services:
   db:
     <<: *common
     command: ["sh", "-c", "echo start >>/data/index.html; exec httpd -f -p 80 -h /data"]
+    # httpd ignores this signal, so it stops as slowly as a database.
+    stop_signal: SIGTERM
+    stop_grace_period: 5s
     volumes: ["data:/data"]
     ports: [{target: 80, published: 8201, mode: host}]
     deploy: {endpoint_mode: dnsrr}
@@ -142,7 +145,7 @@ fn three_services_of_a_swarm_move_to_shoal_and_back_with_their_data() {
     }
     assert_eq!(specs(), before);
 
-    // The command is killed when neither runs the database. It goes on in either direction.
+    // The command is killed while the Swarm stops the database. It goes on in either direction, and never with two writers.
     for (option, wanted) in [("--back", (5, 0)), ("", (4, 1))] {
         let mut command = lab
             .background(&["run", "1", "shoal", "import", "--yes", "old_db"])
@@ -152,13 +155,16 @@ fn three_services_of_a_swarm_move_to_shoal_and_back_with_their_data() {
             says(
                 lab,
                 1,
-                "docker -H $ENGINE service inspect old_db",
+                "docker -H $ENGINE service inspect -f '{{.Spec.Labels}}' old_db",
                 "moved-to-shoal",
             )
         });
         on(lab, 1, "pkill -KILL -f '^shoal import --yes old_db$'").ok();
         command.wait().expect("the command ends");
         on(lab, 1, &format!("shoal import --yes {option} old_db")).ok();
+        let tasks = lab.engine(1, &["service", "ps", "--no-trunc", "old_db"]);
+        assert!(!tasks.out.contains("Failed"), "{tasks:?}");
+        assert_eq!(lab.containers_of("old_db", &[home]).unwrap().len(), 1);
         wait_for(wanted);
         assert!(within(SOON, "the database", || get(db)).lines().count() >= 3);
     }

@@ -81,7 +81,7 @@ async fn start_on_shoal(
                 .post(target.with("force", true), None)
                 .await?;
         }
-        stop_on_swarm(swarm, step).await?;
+        stop_on_swarm(session, swarm, step).await?;
     }
     let id = put(session, &in_place(&marked, step, &step.places, &plan.nodes)).await?;
     let on_interrupt =
@@ -97,7 +97,7 @@ async fn start_on_shoal(
         on_interrupt,
     };
     wait::run(session, &wait).await?;
-    stop_on_swarm(swarm, step).await?;
+    stop_on_swarm(session, swarm, step).await?;
     put(session, spec).await?;
     // A rollback must not return to a spec of the import.
     put(session, spec).await.map(drop)
@@ -147,7 +147,7 @@ async fn find(session: &Session, name: &str) -> Result<Option<Service>, CliError
     Ok(found.filter(|found| found.spec.name == name))
 }
 
-async fn stop_on_swarm(swarm: &Swarm, step: &Step) -> Result<(), CliError> {
+async fn stop_on_swarm(session: &Session, swarm: &Swarm, step: &Step) -> Result<(), CliError> {
     swarm
         .update(&step.id, &park(&step.original, &step.places))
         .await?;
@@ -165,8 +165,15 @@ async fn stop_on_swarm(swarm: &Swarm, step: &Step) -> Result<(), CliError> {
             &format!("stopped service {}", step.spec.name),
             have_stopped,
         )
-        .await
-        .map(drop)
+        .await?;
+    if !step.stops_first() {
+        return Ok(());
+    }
+    // At a repeated update, the Swarm forgets the tasks that are still stopping. Only the engines know their containers.
+    wait_for_containers(session, step, "the Swarm", |container| {
+        is_of_swarm(step, container)
+    })
+    .await
 }
 
 /// Moves a service back to the Swarm.
@@ -187,9 +194,7 @@ pub(super) async fn give_back(
     if step.stops_first() && !is_returning(now.json()) {
         // The places are noted before Shoal forgets them.
         if unpark(now.json()).is_some() {
-            swarm
-                .update(&step.id, &park(&step.original, &step.places))
-                .await?;
+            stop_on_swarm(session, swarm, step).await?;
         }
         stop_on_shoal(session, step).await?;
     }
@@ -261,14 +266,29 @@ async fn stop_on_shoal(session: &Session, step: &Step) -> Result<(), CliError> {
             .await?;
     }
     // The tasks of a removed service are no longer listed. An interrupted command may have removed it.
+    wait_for_containers(session, step, "Shoal", |container| {
+        !is_of_swarm(step, container)
+    })
+    .await
+}
+
+fn is_of_swarm(step: &Step, container: &Container) -> bool {
+    container.labels.get("com.docker.swarm.service.id") == Some(&step.id)
+}
+
+/// Waits until no engine runs a container of the service that `owner` must stop.
+async fn wait_for_containers(
+    session: &Session,
+    step: &Step,
+    owner: &str,
+    must_stop: impl Fn(&Container) -> bool,
+) -> Result<(), CliError> {
+    let name = &step.spec.name;
     let filters = Filters::default().and("label", &format!("com.docker.swarm.service.name={name}"));
     let (target, end) = (
         Target::new("/shoal/v1/containers").filtered(&filters),
         Instant::now() + WAIT_MAX,
     );
-    let is_of_swarm = |container: &Container| {
-        container.labels.get("com.docker.swarm.service.id") == Some(&step.id)
-    };
     let is_about_a_place = |warning: &String| {
         step.stops_first()
             && warning
@@ -277,7 +297,7 @@ async fn stop_on_shoal(session: &Session, step: &Step) -> Result<(), CliError> {
     };
     while Instant::now() < end {
         let listed: Containers = session.client.get(&target).await?;
-        if listed.containers.iter().all(is_of_swarm)
+        if !listed.containers.iter().any(&must_stop)
             && !listed.warnings.iter().any(is_about_a_place)
         {
             return Ok(());
@@ -285,6 +305,6 @@ async fn stop_on_shoal(session: &Session, step: &Step) -> Result<(), CliError> {
         sleep(Duration::from_millis(100)).await;
     }
     Err(CliError::failed(format!(
-        "Shoal has not stopped service {name} within ten minutes"
+        "{owner} has not stopped service {name} within ten minutes"
     )))
 }
