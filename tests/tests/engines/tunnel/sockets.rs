@@ -3,6 +3,7 @@
 use std::{
     io::{Read, Write},
     net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket},
+    sync::atomic::{AtomicU16, Ordering},
     thread,
     time::Duration,
 };
@@ -15,6 +16,9 @@ use crate::Turn;
 
 const SEEDS: u64 = 24;
 const PORT: u16 = 18_207;
+/// Each scene has a source port of its own. If one port sends to a task both directly and through its service, the kernel
+/// must change it for the second flow.
+static SOURCE_PORT: AtomicU16 = AtomicU16::new(10_000);
 
 struct Dice(blake3::OutputReader);
 
@@ -123,13 +127,15 @@ fn packet_scene(
         "closed port: {:?}",
         client.connect(to).map(drop).map_err(|error| error.kind())
     )];
-    let [sender, receiver] = [(client, 0), (server, to.port())].map(|(container, port)| {
-        let socket = container
-            .inside(|| UdpSocket::bind(("::", port)))
-            .expect("a free port");
-        socket.set_read_timeout(Some(SOON / 6)).expect("a timeout");
-        socket
-    });
+    let source_port = SOURCE_PORT.fetch_add(1, Ordering::Relaxed);
+    let [sender, receiver] =
+        [(client, source_port), (server, to.port())].map(|(container, port)| {
+            let socket = container
+                .inside(|| UdpSocket::bind(("::", port)))
+                .expect("a free port");
+            socket.set_read_timeout(Some(SOON / 6)).expect("a timeout");
+            socket
+        });
     sender.connect(to).expect("a route");
     let (count, bits) = [(150, 6), (20, 12), (2, 15)][dice.below(3)];
     for _ in 0..count {
@@ -139,9 +145,9 @@ fn packet_scene(
     let mut arrived = Vec::from_iter((0..count).map_while(|_| {
         let (size, from) = uninterrupted(|| receiver.recv_from(&mut buffer)).ok()?;
         Some(format!(
-            "{size} bytes, {:.8}, from the sender: {}",
+            "{size} bytes, {:.8}, other source: {:?}",
             blake3::hash(&buffer[..size]).to_hex().as_str(),
-            sender.local_addr().ok()? == from
+            (sender.local_addr().ok()? != from).then_some(from)
         ))
     }));
     // Even a bridge may reorder packets.
