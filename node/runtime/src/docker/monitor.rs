@@ -22,7 +22,7 @@ use super::{
     error::short,
     labels::{self, ContainerOwner},
     leftovers,
-    observed::{Observed, observe},
+    observed::{Observed, address, observe},
     other_containers::guests,
     used_ranges,
     watcher::{self, FoundContainer},
@@ -350,11 +350,11 @@ async fn take_over(
     let options = None::<InspectContainerOptions>;
     let inspected = docker.inspect_container(&id, options).await;
     let began_at = inspected.as_ref().ok().map(super::observed::started_at);
-    let observed = match inspected {
+    let observed = match &inspected {
         Ok(inspected) => {
             let memory = launch.spec.task_template.resources.limits.memory_bytes;
-            let addresses = shared.networks.shared_addresses(&inspected);
-            Some(observe(&inspected, addresses, &[], memory, false))
+            let addresses = shared.networks.shared_addresses(inspected);
+            Some(observe(inspected, addresses, &[], memory, false))
         }
         // The container has just disappeared, or the engine is too slow. But the list says whether it was ever started.
         Err(_) => (container.state == Some(ListedState::CREATED)).then_some(Observed::Created),
@@ -385,9 +385,17 @@ async fn take_over(
         // The watcher will inspect it again.
         None => (true, watcher::unknown()),
     };
+    // Clients may come before the watcher has inspected the container again.
+    let running = inspected
+        .ok()
+        .filter(|_| matches!(change, Change::Running(_)));
+    if let Some(running) = &running {
+        shared.networks.set_addresses(launch.task, Some(running));
+    }
     let found = FoundContainer {
         container: id,
         was_started,
+        address: running.as_ref().and_then(address),
     };
     Some((launch, found, change))
 }

@@ -218,7 +218,9 @@ fn describe_container(fake: &Fake) -> Response {
     let health = fake.health.lock().unwrap().pop().unwrap_or_default();
     let state = json!({"Status": "running", "Running": true, "Pid": fake.pid,
         "StartedAt": "2026-11-22T10:04:45Z", "Health": {"Status": health}});
-    Json(json!({"Id": "c1", "State": state})).into_response()
+    let settings = json!({"Networks": {"bridge": {"IPAddress": "172.17.0.2"}}});
+    Json(json!({"Id": "c1", "State": state, "HostConfig": {}, "NetworkSettings": settings}))
+        .into_response()
 }
 
 /// Serves the fake engine on a socket in the returned folder.

@@ -3,7 +3,7 @@
 //! After each event of the engine, the watcher inspects the container. It never derives the task's state from the
 //! event.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bollard::{
     Docker,
@@ -48,6 +48,7 @@ const RESTART_GAP: Duration = Duration::from_secs(1);
 pub(super) struct FoundContainer {
     pub(super) container: String,
     pub(super) was_started: bool,
+    pub(super) address: Option<IpAddr>,
 }
 
 pub(super) struct Watcher {
@@ -84,7 +85,7 @@ impl Shared {
         let task = Task {
             watched,
             container,
-            address: None,
+            address: found.as_ref().and_then(|found| found.address),
             networks: Vec::new(),
             was_signalled: false,
         };

@@ -64,6 +64,20 @@ async fn an_adopted_container_is_started_although_the_engine_can_not_describe_it
     assert!(matches!(next, Change::Running(_)), "{next:?}");
 }
 
+/// Clients that have waited for the agent's restart come at once.
+#[tokio::test]
+async fn an_adopted_task_has_its_address_as_soon_as_it_is_reported() {
+    let fake = Fake::default();
+    let folder = serve(fake.clone());
+    let owner = installation::load_or_create(folder.path()).unwrap();
+    let launch = launch_of(WEB);
+    *fake.containers.lock().unwrap() = json!([{"Id": "c1", "Labels": labels::of(&launch, &owner)}]);
+    let (runtime, mut news, _receiver) = runtime(folder.path());
+    let (_, adopted) = first_news(&mut news).await.unwrap();
+    assert_eq!(adopted[0].change.state(), TaskState::Running);
+    assert_eq!(runtime.address(launch.task), Some([172, 17, 0, 2].into()));
+}
+
 #[tokio::test]
 async fn a_task_runs_since_the_first_success_of_its_health_check() {
     let fake = Fake::default();
