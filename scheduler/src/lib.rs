@@ -38,7 +38,7 @@
 //!    must not run twice stops before its successor starts.
 //!
 //! The top of `peer/running/moves.rs` says how a slot takes its data along when it moves on purpose. The top of
-//! `peer/running/copying/mod.rs` says how it gets a copy of its data if its node is gone.
+//! `peer/running/copying/mod.rs` says how it gets a copy of its data if its node fails, and [`recovery`] says when.
 
 pub mod access;
 pub mod addressing;
@@ -56,6 +56,7 @@ pub mod placement;
 pub mod ports;
 pub mod reconcile;
 pub mod recording;
+pub mod recovery;
 pub mod registry;
 pub mod sites;
 pub mod spec;

@@ -287,7 +287,8 @@ pub struct Restore {
     pub generation: u64,
     /// The generation of the last restore that a user has ordered. Older copies have data that the user has rejected.
     pub first_generation: u64,
-    /// When the restored snapshot was taken, in milliseconds since 1970.
+    /// The restored data has all writes until this time, in milliseconds since 1970. It is the time of the snapshot, or
+    /// that of the restore if no task has run in between.
     pub taken_at: u64,
     /// When it was restored, in milliseconds since 1970.
     pub restored_at: u64,

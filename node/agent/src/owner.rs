@@ -18,8 +18,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use shoal_api::monitor::Zones;
-use shoal_api::{NodeState, Reach};
+use shoal_api::{NodeState, Reach, monitor::Zones};
 use shoal_api_types::protection::DataState;
 use shoal_host::{
     addresses::{OwnAddresses, SeenBy},
@@ -47,9 +46,9 @@ use super::{
     planner::PlannerThread,
     tasks::task_change,
 };
-use crate::floating::Floating;
 use crate::{
     balancing::{Guests, PortTroubles},
+    floating::Floating,
     joining::join_tokens,
     persistence::{disk::DiskThread, known_members::KnownMembers},
     system::{alarm::Alarm, clock::Clock, signals::Signals},
@@ -150,6 +149,7 @@ impl Owner {
     /// Runs until the agent ends.
     pub(super) async fn run(mut self, mut sources: Sources<'_>) -> (Ended, DiskThread) {
         let mut claims = self.floating.claims();
+        let mut findings = self.storage.findings();
         let mut data_report = self.storage.resume(DataState::of(&self.peer));
         self.carry_out();
         let mut pace = tokio::time::interval(VIEW_PACE);
@@ -188,6 +188,10 @@ impl Owner {
                 Some(guests) = sources.guests.changed() => self.input(Input::Guests(guests)),
                 Ok(()) = claims.changed() => {
                     self.peer.report_claims(claims.borrow().values().cloned().collect());
+                    self.input(Input::Tick);
+                }
+                Some(finding) = findings.recv() => {
+                    self.peer.report_finding(finding);
                     self.input(Input::Tick);
                 }
                 Ok(()) = data_report.changed() => {

@@ -103,6 +103,11 @@ pub(super) fn start(
         handle.questions.clone(),
         handle.state.clone(),
     );
+    let overview = handle
+        .volumes
+        .storage()
+        .map(shoal_storage::Storage::overview);
+    let overview = overview.unwrap_or_else(|| watch::Sender::default().subscribe());
     let recorder = Recorder {
         view: handle.view.clone(),
         timeline: monitor.timeline.clone(),
@@ -124,7 +129,7 @@ pub(super) fn start(
             .await
             .is_ok()
         {
-            recorder.run().await;
+            recorder.run_with(overview).await;
         }
     }));
     for recipient in args.notify.iter().cloned() {

@@ -67,7 +67,7 @@ pub enum Job {
         image: String,
         snapshot: String,
     },
-    /// Give the cluster these settings, unless it has some.
+    /// Give the cluster those of these settings that it has not changed.
     RestoreSettings { settings: ClusterSpec },
     /// Create a secret that machines have made for websites. `data` is base64.
     RestoreSiteSecret { spec: FileSpec, data: String },
@@ -109,4 +109,85 @@ pub struct FoundSnapshot {
     pub is_set_aside: bool,
     /// Whether its repository is known to be damaged.
     pub is_damaged: bool,
+}
+
+/// Further work for one node. Unlike [`Job`], this type may get more variants.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all_fields = "PascalCase")]
+#[non_exhaustive]
+pub enum DataJob {
+    /// Make snapshots of all data of the services with these names, from one moment. Answer: a list of `MadeSnapshot`.
+    CreateSnapshots {
+        services: Vec<String>,
+        purpose: Purpose,
+    },
+    /// Answer: how many bytes of data the node could keep a copy of, and also restore.
+    Room,
+    /// Answer: the names of the node's volumes that are on the same disk as this repository.
+    OnSameDisk { repository: Repository },
+}
+
+/// Why a snapshot was made outside of the regular copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// It stays until a user deletes it.
+    Manual,
+    /// The last [`UNDO_STEPS`] stay.
+    Update,
+}
+
+/// How many updates of an app can be undone.
+pub const UNDO_STEPS: usize = 3;
+
+/// The same data in the snapshots of one or several nodes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct MadeSnapshot {
+    /// The name of its slot, such as `db.1`.
+    pub slot: String,
+    pub ids: Vec<String>,
+    /// Whether it is only on the machine with the data.
+    pub is_at_home: bool,
+}
+
+/// An item of the answer to [`Job::ListSnapshots`]. It can also be read as a [`FoundSnapshot`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ListedSnapshot {
+    #[serde(flatten)]
+    pub found: FoundSnapshot,
+    pub purpose: Option<Purpose>,
+}
+
+/// The body of `POST /shoal/v1/snapshots/file`.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FileRequest {
+    pub source: FileSource,
+    pub volume: String,
+    /// The path within the volume.
+    pub path: String,
+}
+
+/// A snapshot with files.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all_fields = "PascalCase")]
+pub enum FileSource {
+    /// As in [`Job::FetchCopy`].
+    Copy { keeper: String, snapshot: String },
+    /// As in [`Job::FetchBackup`].
+    Backup {
+        repository: Repository,
+        snapshot: String,
+    },
+}
+
+/// The ending of each [`partial_name`].
+pub const PARTIAL_ENDING: &str = ".restoring";
+
+/// The name of the volume in which a restore collects the files of all its volumes.
+pub fn partial_name(volumes: &[SavedVolume]) -> String {
+    let first = volumes.first().map_or("", |one| one.volume.name.as_str());
+    format!("{first}{PARTIAL_ENDING}")
 }

@@ -10,7 +10,6 @@ use super::{
     files::{configs, secrets},
     logs, networks, people_routes, services, tasks, volumes,
 };
-use crate::watching::sites;
 use crate::{
     backend::handle::Handle,
     cluster::{
@@ -23,7 +22,7 @@ use crate::{
     http::{streams, streams::StreamPermits},
     services::{distribution, planned, service_orders},
     volumes::{cluster_volumes, keeping, snapshots, volume_list, volume_moves},
-    watching::{events, failures, journal, metrics, overview},
+    watching::{events, failures, journal, metrics, overview, sites},
 };
 
 /// The handlers, for paths without a version.
@@ -138,6 +137,8 @@ fn shoal_routes() -> Router<Handle> {
         .route("/addresses", get(sites::list_addresses))
         .route("/sites", get(sites::list))
         .route("/sites/{service}", get(shoal::sites))
+        .route("/recovery", get(snapshots::recovery))
+        .route("/snapshots/file", post(snapshots::file))
         .route("/snapshots/jobs", post(snapshots::run))
         .route("/snapshots/restored", post(snapshots::restored))
         .route("/snapshots/forget", post(snapshots::forget))

@@ -8,11 +8,10 @@ use shoal_options::{agent::AgentArgs, page_args::PageArgs};
 
 use super::{
     DemoArgs, Parts, backup, completion, compose, conflicts, connect, events, export, file, import,
-    join, lock, machine, network, node, ps, quota, record, service, session::Session, snapshot,
-    stack, swarm, token, top, user, version, volume, voters, why, zone,
+    join, lock, machine, network, node, ps, quota, record, recover, service, session::Session,
+    snapshot, stack, swarm, token, top, user, version, volume, voters, why, zone,
 };
-use crate::ui;
-use crate::{address, site};
+use crate::{address, site, ui};
 
 /// The top-level commands.
 #[derive(Subcommand, Debug)]
@@ -91,6 +90,8 @@ pub(super) enum TopCommand {
     /// Back up and restore the whole cluster
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Bring an app with copies back now, in the way that loses least
+    Recover(recover::RecoverArgs),
     /// Manage the voters: the nodes that decide which node may run a singleton
     #[command(subcommand)]
     Voters(voters::VotersCommand),
@@ -146,6 +147,7 @@ pub(super) async fn dispatch(
         TopCommand::Config(command) => file::run(session, file::Kind::Config, command).await,
         TopCommand::Volume(command) => volume::run(session, command).await,
         TopCommand::Snapshot(command) => snapshot::run(session, command).await,
+        TopCommand::Recover(args) => recover::run(session, args).await,
         TopCommand::Backup(command) => backup::run(session, command).await,
         TopCommand::Address(command) => address::run(session, command).await,
         TopCommand::Site(command) => site::run(session, command).await,

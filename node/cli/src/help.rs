@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         &["compose", "stack", "service", "network", "secret", "config"],
     ),
     ("Watching", &["ps", "top", "ui", "why", "events", "info"]),
-    ("Data", &["volume", "snapshot", "backup"]),
+    ("Data", &["volume", "snapshot", "backup", "recover"]),
     (
         "Machines",
         &[

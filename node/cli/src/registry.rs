@@ -21,9 +21,19 @@ pub(super) struct RegistryArgs {
     /// Send your credentials for the image's registry to the nodes, which need them to pull the image
     #[arg(long)]
     with_registry_auth: bool,
+    #[arg(skip)]
+    is_implied: bool,
 }
 
 impl RegistryArgs {
+    /// Also sends credentials without the option, if the user has any.
+    pub(super) const fn implied(self, is_implied: bool) -> Self {
+        Self { is_implied, ..self }
+    }
+
+    pub(super) const fn is_requested(self) -> bool {
+        self.with_registry_auth
+    }
     /// The value of the header `X-Registry-Auth` for a service. None if the option is not set, the service has no
     /// image, or there are no credentials.
     ///
@@ -38,6 +48,10 @@ impl RegistryArgs {
             image if self.with_registry_auth && !matches!(image, "" | "scratch") => {
                 find_or_warn(session, registry_of(image))
             }
+            // The image may be public, so credentials that can't be read are no error.
+            image if self.is_implied => Ok(config_path().and_then(|path| {
+                read_credentials(File::open(path).ok()?, registry_of(image)).ok()?
+            })),
             _ => Ok(None),
         }
     }

@@ -5,20 +5,21 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use shoal_api_types::jobs::Job;
-use shoal_api_types::objects::{Me, Node, Service, Task, spec};
+use shoal_api_types::{
+    jobs::Job,
+    objects::{Me, Node, Service, Task, spec},
+};
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
-use shoal_scheduler::spec::Availability;
 use shoal_scheduler::{
-    spec::ServiceSpec,
+    spec::{Availability, ServiceSpec},
     volume::{SavedVolume, short_id},
 };
 
 use super::{format::words::harmless, session::Session};
 
 /// Time limit for a job of a node. Large volumes need days on a slow link.
-const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
+pub(super) const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
 /// Time limit for the tasks of a service to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(600);
 
@@ -74,7 +75,7 @@ pub(super) async fn check_admin(session: &Session) -> Result<(), CliError> {
 pub(super) async fn job<T: DeserializeOwned>(
     session: &Session,
     node: Option<&str>,
-    job: &Job,
+    job: &impl serde::Serialize,
 ) -> Result<T, CliError> {
     let target = Target::new("/shoal/v1/snapshots/jobs").maybe("node", node);
     let answer = session
@@ -119,6 +120,23 @@ pub(super) async fn service(session: &Session, name: &str) -> Result<Option<Serv
         .find(Target::new("/services").segment(name))
         .await?;
     Ok(found.filter(|service| service.spec.name == name))
+}
+
+/// The services of the project or stack with this name, or else the service. `None`: all services.
+pub(super) async fn services_of(
+    session: &Session,
+    name: Option<&str>,
+) -> Result<Vec<Service>, CliError> {
+    let mut all: Vec<Service> = session.client.get("/services?all=true").await?;
+    let Some(name) = name else { return Ok(all) };
+    all.retain(|one| one.spec.stack() == Some(name) || one.spec.name == name);
+    match all.is_empty() {
+        true => Err(CliError::failed(format!(
+            "there is no project, stack or service {}: see shoal stack ls",
+            harmless(name)
+        ))),
+        false => Ok(all),
+    }
 }
 
 /// Creates a service, or gives it a new spec.
@@ -191,6 +209,31 @@ async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
     )))
 }
 
+/// Stops services at the same time. Each gets its spec for that.
+pub(super) async fn stop_all(session: &Session, specs: &[Value]) -> Result<(), CliError> {
+    futures_util::future::try_join_all(specs.iter().map(|spec| stop(session, spec)))
+        .await
+        .map(drop)
+}
+
+/// Puts each service after those on which it depends. A service does not wait for one that is stopped.
+fn in_start_order(mut rest: Vec<&Value>) -> Vec<&Value> {
+    let mut sorted = Vec::new();
+    while !rest.is_empty() {
+        let is_next = |json: &&Value| {
+            let spec = read(json);
+            spec.dependencies().iter().all(|one| {
+                one.find(&spec, |name| {
+                    rest.iter().find(|other| other["Name"] == name)
+                })
+                .is_none()
+            })
+        };
+        sorted.push(rest.remove(rest.iter().position(is_next).unwrap_or(0)));
+    }
+    sorted
+}
+
 /// Restores the snapshots into partial copies. No service is affected.
 pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result<(), CliError> {
     for restore in restores {
@@ -199,9 +242,26 @@ pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result
             "Fetching volume {names} on {}",
             restore.machine.name
         ))?;
-        job::<()>(session, Some(&restore.machine.id), &restore.fetch).await?;
+        if let Err(error) = job::<()>(session, Some(&restore.machine.id), &restore.fetch).await {
+            discard(session, restores).await;
+            return Err(error);
+        }
     }
     Ok(())
+}
+
+/// Removes the partial copies after a failure. The next attempt fetches them again.
+async fn discard(session: &Session, restores: &[Restore]) {
+    for restore in restores {
+        let volume = shoal_api_types::jobs::partial_name(&restore.volumes);
+        // If this fails, the machine removes the volume after a day.
+        let _ = job::<()>(
+            session,
+            Some(&restore.machine.id),
+            &Job::RemoveVolume { volume },
+        )
+        .await;
+    }
 }
 
 async fn place(session: &mut Session, restore: &Restore) -> Result<(), CliError> {
@@ -286,19 +346,21 @@ pub(super) async fn replace_volumes(
         session.out.note("Stopping the services that use the volumes. If this command is interrupted, type it again")?;
     }
     let placing = async {
-        for spec in &stopped {
-            stop(session, spec).await?;
-        }
+        stop_all(session, &stopped).await?;
         for restore in restores {
             place(session, restore).await?;
         }
         Ok(())
     };
+    let placed = placing.await;
+    if placed.is_err() {
+        discard(session, restores).await;
+    }
     // Don't start the services after a failure: some of them would have old data or none.
-    placing.await.map_err(|error: CliError| CliError::failed(format!("{error}\nServices may be stopped now. Solve the problem, and type the same command again")))
+    placed.map_err(|error: CliError| CliError::failed(format!("{error}\nServices may be stopped now. Solve the problem, and type the same command again")))
 }
 
-/// Gives the services these specs, in this order, and starts the others that were stopped for the volumes.
+/// Gives the services these specs, and starts the others that were stopped for the volumes.
 pub(super) async fn start(
     session: &mut Session,
     restores: &[Restore],
@@ -308,7 +370,7 @@ pub(super) async fn start(
     let is_among =
         |spec: &Value, specs: &[Value]| specs.iter().any(|other| other["Name"] == spec["Name"]);
     let readers = stopped.iter().filter(|spec| !is_among(spec, specs));
-    let all: Vec<&Value> = specs.iter().chain(readers).collect();
+    let all = in_start_order(specs.iter().chain(readers).collect());
     shoal_client::error::each(&all, async |spec: &&Value| {
         let name = harmless(spec::name(spec));
         session.out.note(&match replicas(spec) {

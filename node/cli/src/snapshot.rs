@@ -1,21 +1,21 @@
-//! `shoal snapshot`: lists, restores and removes the snapshots that machines keep as copies of volumes.
+//! `shoal snapshot`: makes, lists, restores and removes the snapshots that machines keep as copies of volumes.
+
+pub(crate) mod file;
+pub(crate) mod restore;
 
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
-use serde_json::Value;
-use shoal_api_types::jobs::{FoundSnapshot, Job};
-use shoal_api_types::objects::Service;
-use shoal_api_types::objects::Volume;
+use shoal_api_types::{
+    jobs::{DataJob, FileSource, FoundSnapshot, Job, ListedSnapshot, MadeSnapshot, Purpose},
+    objects::{Service, Volume},
+};
 use shoal_client::{
     error::{CliError, each},
     query::Target,
 };
-use shoal_scheduler::{
-    task::Slot,
-    volume::{SavedVolume, name_on_engine, saved_volumes, short_id},
-};
+use shoal_scheduler::volume::{name_on_engine, short_id};
 
 use super::{
     format::{
@@ -24,7 +24,7 @@ use super::{
         words::harmless,
     },
     restoring,
-    restoring::{Machine, Restore, job},
+    restoring::{Machine, job},
     session::Session,
 };
 
@@ -47,10 +47,22 @@ const ASKED_AT_ONCE: usize = 16;
 /// Subcommands of `snapshot`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum SnapshotCommand {
+    /// Make a snapshot of an app's data now; it stays until you delete it
+    Create {
+        /// Name of a project, stack or service [default: all]
+        name: Option<String>,
+    },
+    /// Get one file out of a snapshot
+    Get {
+        /// Id of the snapshot
+        snapshot: String,
+        #[command(flatten)]
+        file: file::FileArgs,
+    },
     /// List the snapshots on all machines that are up
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Replace the volumes of a slot with a snapshot; the data that they have now is kept as another snapshot
+    /// Replace all volumes that a snapshot has with it; the data that they have now is kept as another snapshot
     Restore(RestoreArgs),
     /// Read the copies in full now; a damaged copy is marked, and made again
     Verify {
@@ -96,7 +108,11 @@ pub(crate) async fn run(session: &mut Session, command: SnapshotCommand) -> Resu
     restoring::check_admin(session).await?;
     match command {
         SnapshotCommand::Ls(args) => ls(session, args).await,
-        SnapshotCommand::Restore(args) => restore(session, args).await,
+        SnapshotCommand::Restore(args) => {
+            restore::run(session, &[args.snapshot], args.node.as_deref()).await
+        }
+        SnapshotCommand::Create { name } => create(session, name.as_deref()).await,
+        SnapshotCommand::Get { snapshot, file } => get(session, &snapshot, &file).await,
         SnapshotCommand::Rm(args) => rm(session, &args.snapshots).await,
         SnapshotCommand::Verify { service } => verify(session, service).await,
         SnapshotCommand::Key => key(session).await,
@@ -104,10 +120,10 @@ pub(crate) async fn run(session: &mut Session, command: SnapshotCommand) -> Resu
 }
 
 /// The snapshots on all machines, by slot and time, each with its machine.
-async fn all(
+pub(crate) async fn all(
     session: &mut Session,
     service: Option<String>,
-) -> Result<Vec<(Machine, FoundSnapshot)>, CliError> {
+) -> Result<Vec<(Machine, ListedSnapshot)>, CliError> {
     let (machines, listing) = (
         restoring::machines(session).await?,
         Job::ListSnapshots { service },
@@ -120,7 +136,7 @@ async fn all(
     let answers: Vec<_> = answers.buffered(ASKED_AT_ONCE).collect().await;
     let mut all = Vec::new();
     for (answer, machine) in answers {
-        let (found, warnings): (Vec<FoundSnapshot>, Vec<String>) =
+        let (found, warnings): (Vec<ListedSnapshot>, Vec<String>) =
             answer.unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
         for warning in warnings {
             session.out.note(&format!(
@@ -131,7 +147,7 @@ async fn all(
         }
         all.extend(found.into_iter().map(|one| (machine.clone(), one)));
     }
-    all.sort_by_cached_key(|(_, one)| (one.slot.clone(), seconds_of(one)));
+    all.sort_by_cached_key(|(_, one)| (one.found.slot.clone(), seconds_of(&one.found)));
     Ok(all)
 }
 
@@ -140,11 +156,11 @@ fn seconds_of(snapshot: &FoundSnapshot) -> u64 {
     at.map_or(0, |at| at.as_second().try_into().unwrap_or(0))
 }
 
-fn find<'a>(
-    all: &'a [(Machine, FoundSnapshot)],
+pub(crate) fn find<'a>(
+    all: &'a [(Machine, ListedSnapshot)],
     id: &str,
-) -> Result<&'a (Machine, FoundSnapshot), CliError> {
-    let found = all.iter().find(|(_, one)| short_id(&one.name) == id);
+) -> Result<&'a (Machine, ListedSnapshot), CliError> {
+    let found = all.iter().find(|(_, one)| short_id(&one.found.name) == id);
     found.ok_or_else(|| {
         CliError::failed(format!(
             "no machine that is up has a snapshot {id}: see shoal snapshot ls"
@@ -180,36 +196,121 @@ async fn own_zone<'a>(
     }
 }
 
+async fn create(session: &mut Session, name: Option<&str>) -> Result<(), CliError> {
+    let mut apps = BTreeMap::<_, Vec<String>>::new();
+    for service in restoring::services_of(session, name).await? {
+        let app = service
+            .spec
+            .stack()
+            .unwrap_or(&service.spec.name)
+            .to_owned();
+        apps.entry(app).or_default().push(service.spec.name.clone());
+    }
+    let mut count = 0;
+    for services in apps.into_values() {
+        for one in make(session, services, Purpose::Manual).await? {
+            session
+                .out
+                .line(&harmless(one.ids.first().map_or("", String::as_str)))?;
+            count += 1;
+        }
+    }
+    match count {
+        0 => Err(CliError::failed(
+            "there is no data to make a snapshot of: see shoal volume ls",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Makes snapshots of all data of some services.
+pub(crate) async fn make(
+    session: &mut Session,
+    services: Vec<String>,
+    purpose: Purpose,
+) -> Result<Vec<MadeSnapshot>, CliError> {
+    let made: Vec<MadeSnapshot> = job(
+        session,
+        None,
+        &DataJob::CreateSnapshots { services, purpose },
+    )
+    .await?;
+    for one in made.iter().filter(|one| one.is_at_home) {
+        session.out.note(&format!(
+            "warning: the snapshot of {} is only on the machine with its data",
+            harmless(&one.slot)
+        ))?;
+    }
+    Ok(made)
+}
+
+async fn get(session: &mut Session, id: &str, args: &file::FileArgs) -> Result<(), CliError> {
+    let all = all(session, None).await?;
+    let (keeper, ListedSnapshot { found, .. }) = find(&all, id)?;
+    let specs = Vec::from_iter(
+        restoring::services_of(session, None)
+            .await?
+            .iter()
+            .map(|one| restoring::read(one.spec.json())),
+    );
+    let source = FileSource::Copy {
+        keeper: keeper.id.clone(),
+        snapshot: found.name.clone(),
+    };
+    args.get(
+        session,
+        &specs,
+        found
+            .volumes
+            .iter()
+            .map(|name| (name.clone(), source.clone()))
+            .collect(),
+    )
+    .await
+}
+
 async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let (all, now) = (all(session, args.service).await?, (session.now)());
-    let rows = all.into_iter().map(|(machine, one)| {
-        let kind = if one.is_damaged {
-            "in a damaged repository"
-        } else if one.is_set_aside {
-            "replaced by a restore"
-        } else {
-            "copy"
-        };
-        row([
-            ("ID", short_id(&one.name)),
-            ("Slot", one.slot),
-            ("Node", machine.name),
-            ("Taken", human::ago(&one.taken_at, now)),
-            ("Volumes", one.volumes.join(",")),
-            ("Kind", kind.to_owned()),
-            (
-                "Repository",
-                one.name.rsplit_once('/').unwrap_or_default().0.to_owned(),
-            ),
-        ])
-    });
+    let rows = all.into_iter().map(
+        |(
+            machine,
+            ListedSnapshot {
+                found: one,
+                purpose,
+            },
+        )| {
+            let kind = if one.is_damaged {
+                "in a damaged repository"
+            } else if one.is_set_aside {
+                "replaced by a restore"
+            } else {
+                match purpose {
+                    None => "copy",
+                    Some(Purpose::Update) => "before an update",
+                    Some(_) => "manual",
+                }
+            };
+            row([
+                ("ID", short_id(&one.name)),
+                ("Slot", one.slot),
+                ("Node", machine.name),
+                ("Taken", human::ago(&one.taken_at, now)),
+                ("Volumes", one.volumes.join(",")),
+                ("Kind", kind.to_owned()),
+                (
+                    "Repository",
+                    one.name.rsplit_once('/').unwrap_or_default().0.to_owned(),
+                ),
+            ])
+        },
+    );
     args.list.print(&mut session.out, &LAYOUT, rows.collect())
 }
 
 async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
     let all = all(session, None).await?;
     each(ids, async |id: &String| {
-        let (machine, found) = find(&all, id)?;
+        let (machine, ListedSnapshot { found, .. }) = find(&all, id)?;
         own_zone(session, machine, found).await?;
         let target = Target::new("/shoal/v1/snapshots/forget").with("snapshot", &found.name);
         session.client.post(&target, None).await?;
@@ -282,103 +383,4 @@ async fn key(session: &mut Session) -> Result<(), CliError> {
 /// The name that a volume of `GET /shoal/v1/volumes` has on its engine.
 pub(super) fn name_of(known: &Volume) -> String {
     name_on_engine(&known.name, &known.service, known.slot(), &known.node)
-}
-
-async fn restore(session: &mut Session, args: RestoreArgs) -> Result<(), CliError> {
-    let all = all(session, None).await?;
-    let (keeper, found) = find(&all, &args.snapshot)?;
-    let zone = own_zone(session, keeper, found).await?;
-    let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
-    let mut known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
-    known.retain(|one| !one.is_left && found.volumes.contains(&name_of(one)));
-    let own = known
-        .iter()
-        .find(|one| one.service == name && one.slot() == slot);
-    let home = own.map(|one| one.node_id.as_str());
-    let others = known
-        .iter()
-        .filter(|one| Some(one.node_id.as_str()) == home);
-    let mut slots = vec![(name.to_owned(), slot.parse().ok())];
-    for other in others.map(|one| (one.service.clone(), one.slot().parse().ok())) {
-        if !slots.contains(&other) {
-            slots.push(other);
-        }
-    }
-    let (specs, mut volumes) = specs_and_volumes(session, &slots).await?;
-    volumes.retain(|one| found.volumes.contains(&one.volume.name));
-    if volumes.is_empty() {
-        let names = found.volumes.join(", ");
-        return Err(CliError::failed(harmless(&format!(
-            "no slot of service {name} writes to the snapshot's volumes: {names}"
-        ))));
-    }
-    let mut machines = restoring::machines(session).await?;
-    machines.retain(|one| zone.is_none_or(|zone| zone == crate::zone::of(&one.object)));
-    let is_free = |machine: &&Machine| {
-        Some(machine.id.as_str()) == home || known.iter().all(|one| one.node_id != machine.id)
-    };
-    let machine = match &args.node {
-        Some(node) => Some(restoring::chosen(&machines, node)?).filter(is_free),
-        None => {
-            let free = machines.iter().filter(|one| one.is_ready).filter(is_free);
-            free.min_by_key(|one| {
-                (
-                    Some(one.id.as_str()) != home,
-                    !one.is_active,
-                    one.id != keeper.id,
-                )
-            })
-        }
-    };
-    let machine = machine.ok_or_else(|| {
-        let (names, place) = (harmless(&found.volumes.join(", ")), args.node.as_deref().unwrap_or("each manager that is up"));
-        CliError::failed(format!("{place} has another slot's data in a volume with the same name: {names}. Use another machine"))
-    })?;
-    let fetch = Job::FetchCopy {
-        keeper: keeper.id.clone(),
-        snapshot: found.name.clone(),
-        volumes: volumes.clone(),
-    };
-    let restores = [Restore {
-        slots,
-        volumes,
-        machine: machine.clone(),
-        fetch,
-        id: args.snapshot,
-        taken_at: seconds_of(found),
-    }];
-    restoring::fetch(session, &restores).await?;
-    restoring::replace_volumes(session, &restores, &specs).await?;
-    restoring::start(session, &restores, &specs).await
-}
-
-/// The specs of the services with these slots, and the volumes to which the slots write.
-async fn specs_and_volumes(
-    session: &Session,
-    slots: &[(String, Option<u64>)],
-) -> Result<(Vec<Value>, Vec<SavedVolume>), CliError> {
-    let (mut specs, mut volumes) = (BTreeMap::new(), BTreeMap::new());
-    for (name, slot) in slots {
-        let missing = || {
-            CliError::failed(harmless(&format!(
-                "there is no service {name}: deploy it first"
-            )))
-        };
-        let service = restoring::service(session, name)
-            .await?
-            .ok_or_else(missing)?;
-        let spec = &service.spec;
-        let slot = slot.filter(|slot| *slot > 0 && !spec.mode.is_global() && !spec.mode.is_job());
-        for saved in slot
-            .into_iter()
-            .flat_map(|slot| saved_volumes(spec, Slot::Number(slot), ""))
-        {
-            volumes.entry(saved.volume.name.clone()).or_insert(saved);
-        }
-        specs.insert(name, restoring::resumed(service.spec.json()));
-    }
-    Ok((
-        specs.into_values().collect(),
-        volumes.into_values().collect(),
-    ))
 }

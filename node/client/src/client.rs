@@ -12,12 +12,13 @@ use hyper::{
     http::request::Builder, upgrade::Upgraded,
 };
 use hyper_util::rt::TokioIo;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
-use shoal_api_types::objects::Created;
-use shoal_api_types::objects::Warnings;
-use shoal_api_types::{error_code, error_code::ErrorCode};
+use shoal_api_types::{
+    error_code,
+    error_code::ErrorCode,
+    objects::{Created, Warnings},
+};
 use shoal_options::{size, socket_address::SocketAddress};
 use tokio::{net::UnixStream, time::timeout};
 
@@ -212,9 +213,17 @@ impl AgentClient {
 
     /// Requests a body that may never end. Only the wait for the headers has a deadline.
     pub async fn stream(&self, path: impl AsRef<str>) -> Result<Incoming, CliError> {
-        let answer = self
-            .within(self.send(Method::GET, path.as_ref(), None, None))
-            .await?;
+        self.stream_of(Method::GET, path.as_ref(), None).await
+    }
+
+    /// Like [`Self::stream`], for any request.
+    pub async fn stream_of(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Incoming, CliError> {
+        let answer = self.within(self.send(method, path, body, None)).await?;
         if answer.status().is_success() {
             return Ok(answer.into_body());
         }

@@ -12,7 +12,7 @@ pub enum Dialect {
 
 impl Dialect {
     /// The label of the services that were read in Compose's dialect.
-    pub const LABEL: &'static str = "com.docker.stack.dialect";
+    pub const LABEL: &'static str = shoal_scheduler::spec::ServiceSpec::DIALECT_LABEL;
 
     pub(crate) fn is_compose(self) -> bool {
         self == Self::Compose

@@ -1,11 +1,11 @@
 //! Does a [`Job`] on this node.
 
 use serde_json::{Value, json};
-use shoal_api_types::jobs::Job;
+use shoal_api_types::jobs::{DataJob, Job};
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{
-    Shared, backups, pinning, snapshots,
+    Shared, backups, disks, files, pinning, snapshots,
     snapshots::{keeping, repairing, restic::Restic, restoring},
 };
 
@@ -32,7 +32,7 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
             volumes,
         } => json!(restoring::fetch(shared, &repository, &snapshot, &volumes).await?),
         Job::Place { slot, id, volumes } => {
-            json!(restoring::place(shared, &slot, &id, &volumes).await?)
+            json!(restoring::place(shared, &slot, (&id, None), &volumes).await?)
         }
         Job::RemoveVolume { volume } => match shared.engine.remove_volume(&volume).await {
             Err(refusal) if refusal.status != 404 => return Err(shared.engine_failure(refusal)),
@@ -76,4 +76,34 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
         Job::PinVolumes => json!(pinning::pin_volumes(shared).await?),
         Job::PinImages => json!(pinning::pin_images(shared).await?),
     })
+}
+
+pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value, CopyFailure> {
+    Ok(match job {
+        DataJob::CreateSnapshots { services, purpose } => {
+            json!(snapshots::requested::create(shared, &services, purpose).await?)
+        }
+        DataJob::Room => json!(room(shared).await),
+        DataJob::OnSameDisk { repository } => {
+            json!(backups::volumes::on_same_disk(shared, &repository).await)
+        }
+        _ => {
+            return Err(CopyFailure::lasting(format!(
+                "{} does not know the job",
+                shared.own_name()
+            )));
+        }
+    })
+}
+
+/// Copies are in the agent's folder, and restored data is in the engine's.
+async fn room(shared: &Shared) -> u64 {
+    let (own, engine) = (&shared.data_dir, shared.engine_folder().await);
+    let engine = engine.as_ref().unwrap_or(own);
+    let [for_copy, for_data] = [own, engine].map(|folder| {
+        files::free_bytes(folder)
+            .unwrap_or(0)
+            .saturating_sub(files::SPARE_BYTES)
+    });
+    for_copy.min(for_data) / (1 + u64::from(disks::share_a_disk(own, engine)))
 }

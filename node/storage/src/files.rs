@@ -16,6 +16,7 @@ use std::{
 
 use nix::{
     fcntl::AT_FDCWD,
+    libc,
     sys::{
         stat::{UtimensatFlags, utimensat},
         time::TimeSpec,
@@ -75,6 +76,15 @@ pub(super) fn walk(
         }
     }
     Ok(())
+}
+
+/// The path of an entry that [`walk`] has visited.
+pub(super) fn below(root: &Path, entry: &Path) -> PathBuf {
+    if root.is_file() {
+        root.to_owned()
+    } else {
+        root.join(entry)
+    }
 }
 
 /// When a file was last changed, in seconds since 1970.
@@ -139,7 +149,7 @@ pub(super) fn is_empty(folder: &Path) -> io::Result<bool> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fingerprint {
     /// `None`: a file has just changed, so its next change may get the same time.
-    hash: Option<u64>,
+    pub(super) hash: Option<u64>,
     /// The space that the files take on the disk, in bytes.
     pub(super) bytes: u64,
     /// Whether no folder has another file system or subvolume in it.
@@ -163,7 +173,15 @@ impl Fingerprint {
         };
         for folder in folders {
             // After a flush, the next write through a memory map changes the file's times again.
-            flush(folder)?;
+            match flush(folder) {
+                // Reads still find what such a disk has not taken.
+                Err(error)
+                    if matches!(
+                        error.raw_os_error(),
+                        Some(libc::EROFS | libc::ENOSPC | libc::EIO)
+                    ) => {}
+                flushed => flushed?,
+            }
             let top = fs::metadata(folder)?;
             let mut add = |path: &Path, metadata: &Metadata, _| {
                 let state = (
@@ -214,11 +232,7 @@ pub(super) fn renew_changed(folder: &Path, since: Duration) -> io::Result<()> {
             // This sets only the time of the last access. It fails if the file is gone.
             let _ = utimensat(
                 AT_FDCWD,
-                &if folder.is_file() {
-                    folder.to_owned()
-                } else {
-                    folder.join(path)
-                },
+                &below(folder, path),
                 now,
                 keep,
                 UtimensatFlags::NoFollowSymlink,

@@ -12,9 +12,11 @@ mod backups;
 pub mod calls;
 mod care;
 mod carrier;
+mod disks;
 mod doing_jobs;
 mod files;
 pub mod images;
+mod locating;
 mod pinning;
 mod receiving;
 mod repository;
@@ -29,6 +31,7 @@ pub mod store;
 mod survey;
 mod upkeep;
 pub mod vault;
+mod watching;
 mod wire;
 mod zones;
 
@@ -40,12 +43,16 @@ use std::{
 
 pub use carrier::dispatch;
 pub(crate) use shoal_api_types::jobs::Job;
-use shoal_api_types::protection::{DataState, Report};
+use shoal_api_types::{
+    jobs::DataJob,
+    protection::{DataState, Report},
+};
 use shoal_membership::NodeId;
 use shoal_runtime::docker::{CopyMark, EngineClient, EngineRefusal};
 use shoal_scheduler::{
     order::Order,
     peer::{Input, Ticket, VolumeCopy},
+    recovery::{DataOverview, Finding},
     view::ClusterView,
     volume::{CopyFailure, CopyNews, MovedVolume, SnapshotJob, SnapshotWork},
 };
@@ -61,6 +68,8 @@ use crate::{calls::Calls, images::ImageServer, vault::Vault};
 
 /// The maximum number of slots that are copied at a time. restic needs much memory.
 const PARALLEL_SNAPSHOTS_MAX: usize = 2;
+/// The maximum number of findings that wait for the peer.
+const FINDINGS_MAX: usize = 64;
 const SCRATCH: &str = "snapshot-scratch";
 
 /// What the storage needs from the agent.
@@ -107,6 +116,8 @@ struct Shared {
     snapshots: Semaphore,
     /// For each slot and keeper: the id of the last snapshot, and the files that it has.
     stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
+    /// For each repository on this node: how many snapshots were left when it was last tidied.
+    lasting: Mutex<BTreeMap<String, usize>>,
     /// The volumes that a snapshot reads, those that a restore fills, and the repositories that are tidied.
     reserved: Mutex<BTreeSet<String>>,
     /// The containers in which the command before a snapshot runs.
@@ -117,6 +128,17 @@ struct Shared {
     mirrors: Mutex<BTreeMap<Vec<String>, snapshots::mirroring::Mirrors>>,
     creating_key: tokio::sync::Mutex<()>,
     turns: Turns,
+    overview: watch::Sender<DataOverview>,
+    findings: mpsc::Sender<Finding>,
+    /// The other end, until the agent takes it.
+    unread_findings: Mutex<Option<mpsc::Receiver<Finding>>>,
+    /// The users who wait for the next copy of a slot.
+    requests: Mutex<BTreeMap<String, snapshots::requested::Waiting>>,
+    meetings: snapshots::meeting::Meetings,
+    /// The folder in which the engine keeps its volumes.
+    volumes_folder: Mutex<Option<PathBuf>>,
+    /// The volumes that a copy could not read, each with the file that has failed.
+    bad_files: Mutex<BTreeMap<String, PathBuf>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -128,7 +150,15 @@ impl Storage {
     pub fn start(settings: StorageSettings, stop: CancellationToken) -> Self {
         // This fails if the folder does not exist.
         let _ = std::fs::remove_dir_all(settings.data_dir.join(SCRATCH));
+        let (findings, unread_findings) = mpsc::channel(FINDINGS_MAX);
         let shared = Arc::new(Shared {
+            overview: Default::default(),
+            findings,
+            unread_findings: Mutex::new(Some(unread_findings)),
+            requests: Mutex::default(),
+            meetings: Default::default(),
+            volumes_folder: Mutex::new(locating::noted_folder(&settings.data_dir)),
+            bad_files: Mutex::default(),
             engine: settings.engine,
             calls: settings.calls,
             view: settings.view,
@@ -147,6 +177,7 @@ impl Storage {
             served: Mutex::default(),
             snapshots: Semaphore::new(PARALLEL_SNAPSHOTS_MAX),
             stored: Mutex::default(),
+            lasting: Mutex::default(),
             reserved: Mutex::default(),
             commanded: Arc::default(),
             long_pauses: Mutex::default(),
@@ -176,6 +207,7 @@ impl Storage {
             tokio::join!(
                 backups::scheduled::run(&shared),
                 upkeep::run(&shared),
+                watching::run(&shared),
                 zones::create_keys(&shared)
             )
         };
@@ -193,6 +225,23 @@ impl Storage {
     /// Follows what was last set.
     pub fn data(&self) -> watch::Receiver<Arc<DataState>> {
         self.0.data.subscribe()
+    }
+
+    /// What the peer should hear about the data on this machine. Only the first caller gets the findings.
+    pub fn findings(&self) -> mpsc::Receiver<Finding> {
+        locked(&self.0.unread_findings)
+            .take()
+            .unwrap_or_else(|| mpsc::channel(1).1)
+    }
+
+    /// Takes what the peer does with the data of the cluster.
+    pub fn set_overview(&self, overview: DataOverview) {
+        self.0.overview.send_replace(overview);
+    }
+
+    /// Follows what was last set.
+    pub fn overview(&self) -> watch::Receiver<DataOverview> {
+        self.0.overview.subscribe()
     }
 
     /// Starts jobs with snapshots. The copies of one slot among them share a pause. `inputs` gets the results.
@@ -227,6 +276,18 @@ impl Storage {
         match node == self.0.me() {
             true => doing_jobs::run(job, &self.0).await,
             false => wire::ask(&self.0, node, &Request::Job(job)).await,
+        }
+    }
+
+    /// Like [`Self::run_on`].
+    pub async fn run_data_job(
+        &self,
+        node: NodeId,
+        job: DataJob,
+    ) -> Result<serde_json::Value, CopyFailure> {
+        match node == self.0.me() {
+            true => doing_jobs::run_data_job(job, &self.0).await,
+            false => wire::ask(&self.0, node, &Request::DataJob(job)).await,
         }
     }
 
@@ -313,6 +374,11 @@ impl Shared {
     fn scratch_folder(&self) -> std::io::Result<PathBuf> {
         let folder = self.data_dir.join(SCRATCH);
         std::fs::create_dir_all(&folder).map(|()| folder)
+    }
+
+    async fn tell(&self, finding: Finding) {
+        // This fails if the agent is stopping.
+        let _ = self.findings.send(finding).await;
     }
 
     fn update_report(&self, change: impl FnOnce(&mut Report)) {

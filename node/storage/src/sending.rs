@@ -96,24 +96,6 @@ pub(super) async fn copy(
     Ok(())
 }
 
-impl Shared {
-    /// A volume that this machine should have.
-    pub(super) async fn existing(&self, name: &str) -> Result<LocalVolume, CopyFailure> {
-        let found = self.engine.volume(name).await;
-        let found = found.map_err(|refusal| self.engine_failure(refusal))?;
-        if let Some(folder) = found.as_ref().and_then(LocalVolume::unmounted_folder) {
-            return Err(CopyFailure::lasting(format!(
-                "the disk with {} is not mounted on {}",
-                folder.display(),
-                self.own_name()
-            )));
-        }
-        found.ok_or_else(|| {
-            CopyFailure::lasting(format!("volume {name} is missing on {}", self.own_name()))
-        })
-    }
-}
-
 impl Sender<'_> {
     /// Checks that only tasks write to the volumes, and nobody during the last pass.
     async fn check_writers(&self) -> Result<(), CopyFailure> {

@@ -173,11 +173,12 @@ async fn serve(
                 repository,
                 volumes: names,
                 care,
+                seat,
                 tag,
             }) => {
                 wire::answer(
                     send,
-                    &volumes::back_up_here(shared, &repository, &names, &care, tag).await,
+                    &volumes::back_up_here(shared, &repository, &names, &care, tag, seat).await,
                 )
                 .await
             }
@@ -215,6 +216,22 @@ async fn serve(
             Ok(Request::CreateKey) => wire::answer(send, &shared.create_key(None).await).await,
             Ok(Request::Job(job)) => {
                 wire::answer(send, &super::doing_jobs::run(job, shared).await).await
+            }
+            Ok(Request::DataJob(job)) => {
+                wire::answer(send, &super::doing_jobs::run_data_job(job, shared).await).await
+            }
+            Ok(Request::Snapshot(wanted)) => {
+                wire::answer(
+                    send,
+                    &snapshots::requested::create_here(shared, wanted).await,
+                )
+                .await
+            }
+            Ok(Request::Meet { seat, stage }) => {
+                wire::answer(send, &shared.meetings.attend(&seat, stage).await).await
+            }
+            Ok(Request::Origin { slot }) => {
+                wire::answer(send, &Ok(snapshots::origin::noted(shared, &slot))).await
             }
             Ok(Request::Discard) => {
                 // After an error, the answer fails, too.

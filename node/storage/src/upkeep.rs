@@ -30,6 +30,9 @@ const FIRST_CHECK_AFTER: Duration = Duration::from_secs(30);
 /// How long it takes until this node asks again who has an image that it lacks.
 const IMAGE_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
+/// The same after a failure. Registries limit the number of requests.
+const FAILED_IMAGE_AGAIN_AFTER: Duration = Duration::from_secs(900);
+
 pub(super) async fn run(shared: &Shared) {
     let checks = async {
         sleep(FIRST_CHECK_AFTER).await;
@@ -42,6 +45,7 @@ pub(super) async fn run(shared: &Shared) {
         loop {
             sleep(FIRST_CHECK_AFTER).await;
             delete_mirrors(shared).await;
+            crate::snapshots::restoring::remove_abandoned(shared).await;
         }
     };
     let images = async {
@@ -133,8 +137,8 @@ async fn delete_mirrors(shared: &Shared) {
 struct Images {
     /// The volumes that they declare.
     volumes: BTreeMap<String, Vec<String>>,
-    /// When to look at them again (`None`: a registry has the image), and what has failed.
-    fetched: BTreeMap<String, (Option<Instant>, Option<String>)>,
+    /// When to look at them again, and what has failed.
+    fetched: BTreeMap<String, (Instant, Option<String>)>,
 }
 
 impl Images {
@@ -175,7 +179,7 @@ impl Images {
         {
             let image = &service.spec.container().image;
             let state = match self.fetched.get(image).or(before.get(image)) {
-                Some(known) if known.0.is_none_or(|at| Instant::now() < at) => known.clone(),
+                Some(known) if Instant::now() < known.0 => known.clone(),
                 _ => fetch_image(shared, service).await,
             };
             troubles.extend(state.1.clone().map(|trouble| (service.id, trouble)));
@@ -185,11 +189,11 @@ impl Images {
     }
 }
 
-/// Fetches an image, unless a registry has it. Returns when to look again, and what has failed.
-async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Option<Instant>, Option<String>) {
+/// Fetches an image: its registry may be out of reach when it is needed. Returns when to look again, and what has failed.
+async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Instant, Option<String>) {
     let (image, again) = (
         &service.spec.container().image,
-        Some(Instant::now() + IMAGE_AGAIN_AFTER),
+        Instant::now() + IMAGE_AGAIN_AFTER,
     );
     let Some(engine) = shared.engine.images() else {
         return (again, None);
@@ -198,12 +202,15 @@ async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Option<Instant>
         return (again, None);
     }
     match shared.images.holders_of_build(image).await.as_deref() {
-        None => (None, None),
         Some([]) => (again, None),
-        Some(_) => {
+        builders => {
             let refusal = shared.engine.fetch_image(service.id, image).await.err();
             (
-                again,
+                if refusal.is_some() && builders.is_none() {
+                    Instant::now() + FAILED_IMAGE_AGAIN_AFTER
+                } else {
+                    again
+                },
                 refusal.map(|refusal| {
                     format!(
                         "{} can't keep a copy of its image: {}",
@@ -228,7 +235,14 @@ fn keeps_image(view: &ClusterView, service: &ServiceView) -> bool {
             .iter()
             .filter(|copies| copies.service == service.id)
             .flat_map(|copies| &copies.kept);
-        return kept.any(|copy| copy.node == view.this_node);
+        let architecture = |node| view.nodes.get(&node).map(|node| &node.facts.architecture);
+        let is_alike = view.homes.iter().any(|((id, _), home)| {
+            *id == service.id && architecture(*home) == architecture(view.this_node)
+        });
+        let is_restored = spec
+            .copies()
+            .is_some_and(|copies| copies.restore_after.is_some());
+        return (is_alike || is_restored) && kept.any(|copy| copy.node == view.this_node);
     }
     let Some(count) = spec
         .labels

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use shoal_api_types::{
-    jobs::Job,
+    jobs::{DataJob, Job},
     repository::{Folder, Repository},
 };
 use shoal_membership::NodeId;
@@ -19,7 +19,13 @@ use shoal_scheduler::{
 };
 
 use super::{Shared, care::Care};
-use crate::calls;
+use crate::{
+    calls,
+    snapshots::{
+        meeting::{Seat, Stage},
+        requested::Wanted,
+    },
+};
 
 /// First byte of the header of a stream about volumes.
 const VOLUMES: u8 = 7;
@@ -88,12 +94,22 @@ pub(super) enum Request {
         repository: Repository,
         volumes: Vec<String>,
         care: Care,
+        #[serde(default)]
+        seat: Option<Seat>,
         tag: String,
     },
     /// Tell the value of a secret, for a backup. Answer: the value in base64.
     OpenSecret { secret: FileId },
     /// Do some work for a user. The job says what the answer is.
     Job(Job),
+    /// The same.
+    DataJob(DataJob),
+    /// Make a snapshot of a slot's data now. Answer: a `MadeSnapshot`.
+    Snapshot(Wanted),
+    /// A snapshot has reached this stage. The answer is empty, and is sent when the others of its meeting have, too.
+    Meet { seat: Seat, stage: Stage },
+    /// Answer: the fingerprint of the files from which the data of this slot was restored, if it is known.
+    Origin { slot: String },
     /// Connect to the server of a shared volume. The answer is empty. The bytes of a session follow.
     Mount { volume: String },
 }

@@ -64,6 +64,7 @@ pub(crate) fn allows(view: &ClusterView, from: NodeId, request: &Request) -> boo
                 !volumes.is_empty() && volumes.iter().all(|one| is_senders(&one.volume.name))
             }
             Request::Write { volume } => is_senders(volume),
+            Request::Origin { .. } => true,
             _ => false,
         }
 }

@@ -16,6 +16,8 @@ pub enum Fitness {
     ClosedPorts,
     /// It is drained.
     Drained,
+    /// Its container engine or its disk has failed.
+    Sick,
     /// It stops with its tasks.
     Leaving,
 }

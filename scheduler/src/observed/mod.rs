@@ -3,12 +3,14 @@
 //! Each record has one writer, the node that it is about. The node signs the record and always publishes it whole.
 //! A record with a later (incarnation, sequence) replaces an earlier one, so records merge in any order without clocks.
 
+mod data;
 pub(crate) mod kept;
 mod moves;
 mod signed;
 mod status;
 mod zone;
 
+pub(crate) use data::{DataReport, GroupReport, LastCopy, Persistence};
 use imbl::OrdMap;
 use kept::Content;
 pub use kept::KeptRecord;
@@ -56,6 +58,8 @@ impl Topic {
     pub const ZONE: Self = Self(8);
     /// A list of [`Claim`](crate::floating::Claim).
     pub const FLOATING: Self = Self(9);
+    /// A node's health, and the last copies of the data that it gives up.
+    pub const DATA: Self = Self(10);
 }
 
 /// A node's report about one topic.

@@ -41,6 +41,7 @@ mod planning;
 mod polling;
 mod queues;
 mod reading;
+mod recovery;
 mod replication;
 mod running;
 #[cfg(test)]
@@ -48,32 +49,31 @@ mod samples;
 mod snapshot;
 mod viewing;
 
+use std::time::Duration;
+
 pub use config::{Adopted, Config, Memory, Timing};
 pub use effect::{Batch, Effect, JoinDenied, MembershipCheck, TaskStart, VolumeCopy, Welcome};
 pub use input::{Input, TaskChange, Ticket};
-pub use outbox::rumours::fanout;
-pub use queues::Queue;
-pub use snapshot::Snapshot;
-
-use std::time::Duration;
-
-use rand::RngExt;
-use shoal_membership::{NodeId, Now};
-
-use crate::order::{Order, OrderError};
 use knowledge::Knowledge;
 use leases::Chains;
 use members::{
     Members, evicting::Evicting, introducing, stopping, swim, tokens::Tokens, vouching::Vouching,
 };
 use orders::{concern::Waiting, dry_run};
+pub use outbox::rumours::fanout;
 use outbox::{Outbox, publishing, rumours::Rumours, write_requests::WriteRequest};
 use planning::{
     placing,
     sealing::{self, Sealing},
 };
+pub use queues::Queue;
+use rand::RngExt;
 use replication::{calls::Calls, endorsing::Endorsing, purging::Purging, sync::Sync};
 use running::Running;
+use shoal_membership::{NodeId, Now};
+pub use snapshot::Snapshot;
+
+use crate::order::{Order, OrderError};
 
 /// If a peer gets no input for this long, its agent or its machine has probably stood still.
 const STANDSTILL: Duration = Duration::from_secs(3);

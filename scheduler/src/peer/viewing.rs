@@ -2,6 +2,7 @@
 
 pub(super) mod addresses;
 mod copies;
+pub(super) mod recovery;
 mod warnings;
 pub(super) mod whole;
 pub(super) mod zones;
@@ -175,6 +176,7 @@ pub(super) fn pending_slots(known: &Knowledge) -> Vec<PendingSlot> {
             slot.reason = harmless(&slot.reason);
         }
     }
+    recovery::explain_pending(known, &mut pending);
     pending.sort_by_key(|slot| (slot.service, slot.slot));
     pending
 }

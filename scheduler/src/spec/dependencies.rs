@@ -75,6 +75,9 @@ impl ServiceSpec {
     /// The label for Compose's `depends_on`, such as `cache,db:service_healthy`.
     pub const DEPENDS_LABEL: &'static str = "shoal.depends_on";
 
+    /// The label of services that were deployed as Docker Compose would run them.
+    pub const DIALECT_LABEL: &'static str = "com.docker.stack.dialect";
+
     /// The services for which it waits.
     #[must_use]
     pub fn dependencies(&self) -> Vec<Dependency<'_>> {

@@ -29,6 +29,7 @@ mod policy;
 mod privileges;
 pub mod quantity;
 mod resources;
+mod restored;
 mod schedule;
 mod service;
 mod site;

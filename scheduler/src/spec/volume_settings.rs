@@ -9,14 +9,16 @@ use super::{DataPolicy, Mount, ServiceSpec, SpecError, quantity};
 /// The beginning of the labels with settings.
 const OWN: &str = "shoal.";
 /// The names of all settings, without [`OWN`].
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 9] = [
     "before",
     "copies",
     "every",
     "limit",
     "pause",
+    "pause_share",
     "restore_after",
     "shared",
+    "together",
 ];
 const COPIES_MAX: usize = 8;
 const EVERY: Duration = Duration::from_secs(300);
@@ -48,6 +50,9 @@ pub struct Copies {
 impl Mount {
     /// The label of a volume that all machines share. Its value is `true` or `false`.
     pub const SHARED_LABEL: &'static str = "shoal.shared";
+
+    /// The label of a volume that Shoal has named, because it had no name.
+    pub const ANONYMOUS_LABEL: &'static str = "com.docker.stack.anonymous";
 
     /// The labels of the volume.
     #[must_use]
@@ -85,6 +90,26 @@ impl Mount {
             Some(_) => Err(format!("{name} must be at least {}s", min.as_secs())),
             None => Err(format!("{name} must be a time such as 5m, not {text:?}")),
         }
+    }
+
+    fn flag(&self, name: &str) -> Result<bool, String> {
+        match self.setting(name) {
+            None | Some("false") => Ok(false),
+            Some("true") => Ok(true),
+            Some(other) => Err(format!("{name} must be true or false, not {other:?}")),
+        }
+    }
+
+    fn pause_percent(&self) -> Result<Option<u32>, String> {
+        let read = |text: &str| {
+            let percent = text
+                .strip_suffix('%')
+                .and_then(|number| number.parse().ok());
+            percent
+                .filter(|percent| (1..=100).contains(percent))
+                .ok_or_else(|| format!("pause_share must be from 1% to 100%, not {text:?}"))
+        };
+        self.setting("pause_share").map(read).transpose()
     }
 
     fn read_copies(&self) -> Result<Option<Copies>, String> {
@@ -135,11 +160,9 @@ impl Mount {
                 "there is no setting {unknown}. The settings are: {known}"
             ));
         }
-        let is_shared = match self.setting("shared") {
-            None | Some("false") => false,
-            Some("true") => true,
-            Some(other) => return Err(format!("shared must be true or false, not {other:?}")),
-        };
+        let is_shared = self.flag("shared")?;
+        self.flag("together")?;
+        self.pause_percent()?;
         let wrong = match (self.read_copies()?, is_shared) {
             (None, false) => return Ok(()),
             _ if !self.is_plain_volume() => {
@@ -172,6 +195,46 @@ fn is_of_one_task_or_node(name: &str) -> bool {
 impl ServiceSpec {
     /// The image of the services that serve shared volumes. Each agent makes this image itself.
     pub const SERVER_IMAGE: &'static str = "shoal-shared-volume";
+
+    /// The [level of features](crate::view::NodeFacts::feature_level) that has last copies, `together` and `pause_share`.
+    pub const RECOVERY_LEVEL: u32 = 4;
+
+    /// A setting of this service's volumes that needs [`Self::RECOVERY_LEVEL`].
+    #[must_use]
+    pub fn recovery_setting(&self) -> Option<&'static str> {
+        let mounts = &self.container().mounts;
+        ["together", "pause_share"]
+            .into_iter()
+            .find(|name| mounts.iter().any(|mount| mount.setting(name).is_some()))
+    }
+
+    /// Whether its data asks to be copied, moved and restored together with that of its stack.
+    #[must_use]
+    pub fn stays_together(&self) -> bool {
+        let mut mounts = self.container().mounts.iter();
+        self.stack().is_some()
+            && mounts.any(|mount| mount.is_local_data() && mount.flag("together") == Ok(true))
+    }
+
+    /// Whether its data and that of another service are a whole, as far as they are on one node.
+    #[must_use]
+    pub fn stays_with(&self, other: &Self) -> bool {
+        self.stays_together()
+            && other.stays_together()
+            && self.stack() == other.stack()
+            && super::namespace::of(&self.name) == super::namespace::of(&other.name)
+            && self.is_per_zone() == other.is_per_zone()
+            && self.copies() == other.copies()
+    }
+
+    /// The share of the time for which copies may pause its tasks, in percent. `None`: there is no limit.
+    #[must_use]
+    pub fn pause_percent(&self) -> Option<u32> {
+        let mounts = self.container().mounts.iter();
+        mounts
+            .filter(|mount| mount.is_local_data())
+            .find_map(|mount| mount.pause_percent().ok()?)
+    }
 
     /// The name of the service that serves a shared volume to all machines.
     #[must_use]

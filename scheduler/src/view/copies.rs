@@ -40,16 +40,25 @@ pub struct SnapshotView {
 /// A restore of a slot's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestoreView {
-    /// When the restored snapshot was taken (wall time since 1970).
+    /// The restored data has all writes until this time (wall time since 1970).
     pub taken_at: Duration,
     /// When it was restored (wall time since 1970).
     pub restored_at: Duration,
 }
 
 impl RestoreView {
+    /// Whether the restored data has all writes: it is from a copy that was made after the tasks had stopped.
+    #[must_use]
+    pub fn is_lossless(&self) -> bool {
+        self.taken_at == self.restored_at
+    }
+
     /// Says how old the restored data is.
     #[must_use]
     pub fn words(&self) -> String {
+        if self.is_lossless() {
+            return "data restored with all its writes".to_owned();
+        }
         let seconds = self.restored_at.saturating_sub(self.taken_at).as_secs();
         let age = match seconds {
             0..120 => format!("{seconds} s"),

@@ -114,7 +114,8 @@ pub struct NodeFacts {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_copies: bool,
     /// Which later features the node's program knows. 1: devices, start order, schedules, and images from other nodes.
-    /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers.
+    /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers. 4: last copies, and the settings
+    /// `together` and `pause_share` of volumes.
     #[serde(skip_serializing_if = "is_zero")]
     pub feature_level: u32,
     /// The paths of the devices that services ask for, each with whether the machine has it.
@@ -134,13 +135,19 @@ const fn is_zero(number: &u32) -> bool {
 
 impl NodeFacts {
     /// The [level of features](Self::feature_level) of this program.
-    pub const FEATURE_LEVEL: u32 = 3;
+    pub const FEATURE_LEVEL: u32 = 4;
 
     /// Whether the node's program is known to lack a level of features. A new member tells its facts only a moment after
     /// it has joined.
     #[must_use]
     pub fn lacks_level(&self, level: u32) -> bool {
         self.feature_level < level && !self.hostname.is_empty()
+    }
+
+    /// Says that the engine is lost, if it is.
+    pub(crate) fn engine_sickness(&self) -> Option<String> {
+        self.has_lost_engine()
+            .then(|| "the container engine does not answer".to_owned())
     }
 
     /// Whether the node's container engine has not answered for so long that other nodes get its tasks.

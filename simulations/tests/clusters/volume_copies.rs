@@ -1,13 +1,21 @@
 //! Volumes with copies on other machines, which are restored when their machine is gone.
 
+mod outages;
+mod projects;
 mod random;
 mod settings;
+mod sickness;
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use shoal_membership::Profile;
-use shoal_scheduler::{order::Order, task::TaskId, view::CopiesView};
+use shoal_scheduler::{
+    order::Order,
+    recovery::{DiskFault, Finding},
+    task::TaskId,
+    view::CopiesView,
+};
 use shoal_sim::World;
 
 use crate::{
@@ -77,6 +85,53 @@ fn writes(world: &World, machine: usize) -> Vec<TaskId> {
 
 fn copies(world: &mut World, machine: usize) -> CopiesView {
     view(world, machine).copies[0].clone()
+}
+
+/// Like [`with`], but the first machine has a write that no copy has. Returns all writes, too.
+fn with_uncopied_write(seed: u64) -> (World, Vec<TaskId>) {
+    let mut world = with(&[DB], &[("every", "1h")], 3, seed);
+    write(&mut world, 0, "data");
+    let all = writes(&world, 0);
+    (world, all)
+}
+
+fn write(world: &mut World, machine: usize, volume: &str) {
+    let id = TaskId(world.now().as_nanos());
+    world.machines[machine]
+        .contents
+        .get_mut(volume)
+        .expect("the volume is there")
+        .writes
+        .push(id);
+}
+
+/// Gives a finding to an agent, if it runs.
+fn find(world: &mut World, machine: usize, finding: Finding) {
+    if let Some(peer) = &mut world.machines[machine].peer {
+        peer.report_finding(finding);
+        world.input(machine, shoal_scheduler::peer::Input::Tick);
+    }
+}
+
+/// Fills a machine's disk or frees it, and lets its agent notice that.
+fn set_full(world: &mut World, machine: usize, is_full: bool) {
+    world.machines[machine].disk.is_full = is_full;
+    let fault = DiskFault {
+        volume: None,
+        words: "the disk is full".to_owned(),
+        is_readable: true,
+    };
+    find(
+        world,
+        machine,
+        Finding::DiskFaults(Vec::from_iter(is_full.then_some(fault))),
+    );
+}
+
+#[track_caller]
+fn assert_warns(world: &mut World, machine: usize, words: &str) {
+    let warnings = view(world, machine).warnings.join("\n");
+    assert!(warnings.contains(words), "{warnings}");
 }
 
 /// Waits until `db` runs on another machine than the first. Returns that machine.
@@ -183,7 +238,7 @@ fn without_automatic_restores_a_task_goes_on_while_its_machine_is_cut_off() {
     pass(&mut world, SECOND * 120);
     assert_eq!(world.running_tasks(DB), task);
     let reason = view(&mut world, 1).pending[0].reason.clone();
-    assert!(reason.contains("shoal snapshot restore n"), "{reason}");
+    assert!(reason.contains("shoal recover db"), "{reason}");
 }
 
 #[test]

@@ -20,11 +20,19 @@ use self::verdict::{Role, verdict};
 /// For one slot, at most this many pairs of nodes that can't reach each other are named.
 const PAIRS_MAX: usize = 4;
 /// The maximum number of slots that are explained at once. Each takes as long as making a few plans.
-const SLOTS_MAX: usize = 32;
+pub(crate) const SLOTS_MAX: usize = 32;
 
-/// Explains these slots of a service. `asked`: the only slot, if the client asked for a single one. `lease`: who has
-/// the service's lease, if this node knows more about that than the reports say. If there are more slots than can be
-/// explained at once, the last explanation has the number of the others (`NotShown`).
+/// What the peer knows about a service, beyond the view.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Known<'a> {
+    /// Who has its lease, if this node knows more about that than the reports say.
+    pub(crate) lease: Option<&'a str>,
+    /// For each slot, if it has copies: what would follow the death of its node.
+    pub(crate) prospects: &'a [Option<String>],
+}
+
+/// Explains these slots of a service. `asked`: the only slot, if the client asked for a single one. If there are
+/// more slots than can be explained at once, the last explanation has the number of the others (`NotShown`).
 ///
 /// # Errors
 /// If the service lacks one of these slots.
@@ -35,7 +43,7 @@ pub(crate) fn answer(
     service: ServiceId,
     slots: &[Slot],
     asked: Option<Slot>,
-    lease: Option<&str>,
+    Known { lease, prospects }: Known<'_>,
 ) -> Result<Value, OrderError> {
     let explained = slots
         .iter()
@@ -52,6 +60,11 @@ pub(crate) fn answer(
         let id = asked.map_or(name.clone(), |slot| format!("{name}.{slot}"));
         OrderError::NotFound { kind: "slot", id }
     })?;
+    for (why, prospect) in all.iter_mut().zip(prospects) {
+        if why.without_next.is_some() && prospect.is_some() {
+            why.without_next.clone_from(prospect);
+        }
+    }
     if let Some(last) = all.last_mut()
         && slots.len() > SLOTS_MAX
     {
@@ -153,24 +166,29 @@ fn lease_of(view: &ClusterView, service: ServiceId) -> Option<String> {
 }
 
 fn summary(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Vec<String> {
-    let pending = one
+    // Unlike placement, the view knows of copies, moves and delays.
+    let shown = view
         .pending
         .iter()
+        .find(|slot| slot.service == one.service && slot.slot.to_string() == one.slot);
+    let reason = shown.map(|slot| &slot.reason).or(one.pending.as_ref());
+    let waits = reason
+        .into_iter()
         .map(|reason| format!("pending: {reason}"));
-    // A slot with an owner may wait, too, if the service has `replace_after` or `stop_after`.
-    let delayed = view.pending.iter().filter(|slot| {
-        let is_this = (slot.service, slot.slot.to_string()) == (one.service, one.slot.clone());
-        is_this && one.pending.is_none()
-    });
-    let delayed = delayed.map(|slot| format!("pending: {}", slot.reason));
+    let copies = view
+        .copies
+        .iter()
+        .filter(|copies| copies.service == one.service && copies.slot.to_string() == one.slot);
+    let of_copies = copies
+        .flat_map(|copies| &copies.troubles)
+        .map(|trouble| format!("copies: {trouble}"));
     let bound = one.bound.iter().map(|reason| format!("bound: {reason}"));
     let lease = lease.map(|lease| format!("lease: {lease}"));
     let further = apart(one, view)
         .into_iter()
         .chain(troubles(view, one.service))
         .chain(lease);
-    let waits = pending.chain(delayed);
-    waits.chain(bound).chain(further).collect()
+    waits.chain(bound).chain(of_copies).chain(further).collect()
 }
 
 /// Pairs of nodes that can't reach each other, if one of the two owns the slot.
@@ -271,12 +289,22 @@ mod tests {
             let mut task = task(1, 1, 1, 1);
             Arc::make_mut(&mut task.report).state = state;
             view.tasks = [(task.key(), task)].into();
-            let answer = answer(&view, &input, &plan, web.id, &[slot], Some(slot), None);
+            let answer = answer(
+                &view,
+                &input,
+                &plan,
+                web.id,
+                &[slot],
+                Some(slot),
+                Known::default(),
+            );
             let answer = answer.unwrap();
             let verdict = answer["Nodes"][0]["Verdict"].as_str().unwrap();
             assert!(verdict.starts_with(words), "{verdict}");
         }
-        let of = |slots: &[Slot], asked| answer(&view, &input, &plan, web.id, slots, asked, None);
+        let of = |slots: &[Slot], asked| {
+            answer(&view, &input, &plan, web.id, slots, asked, Known::default())
+        };
         assert_eq!(of(&[], None), Ok(json!([])), "the service is scaled to 0");
         let missing = Slot::Number(9);
         let error = of(&[missing], Some(missing)).unwrap_err();
@@ -298,7 +326,16 @@ mod tests {
             ..Input::default()
         };
         let (slot, plan) = (Slot::Number(1), placement::plan(&input));
-        let answer = answer(&view, &input, &plan, web.id, &[slot], Some(slot), None).unwrap();
+        let answer = answer(
+            &view,
+            &input,
+            &plan,
+            web.id,
+            &[slot],
+            Some(slot),
+            Known::default(),
+        )
+        .unwrap();
         assert_eq!(answer["Nodes"][0]["Hostname"], "pi");
         assert_eq!(answer["Nodes"][0]["Verdict"], "down");
     }

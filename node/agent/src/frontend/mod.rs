@@ -38,7 +38,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::{streams::StreamReceivers, tunnels::Tunnels};
 use super::{logs::Logs, start::Start};
-use crate::{balancing, sites, sites::SiteTroubles};
+use crate::{
+    balancing, sites, sites::SiteTroubles, tasks::lasting_credentials::LastingCredentials,
+};
 
 /// The maximum number of orders that wait for the peer's owner. The same maximum applies to questions.
 const QUEUE: usize = 256;
@@ -133,6 +135,7 @@ impl Start {
         let api = tokio::spawn(server.run(handle.clone(), stop.clone(), balancer.resting()));
         let logins = self.open_other_entrances(&handle, &stop);
         let receivers = StreamReceivers {
+            offers: self.keep_credentials(&calls, &shown, &stop),
             calls,
             images: tunnels.images.clone(),
             tunnels,
@@ -183,6 +186,33 @@ impl Start {
         let (logins, requests) = mpsc::channel(16);
         tokio::spawn(api::serve_logins(requests, handle.clone(), stop.clone()));
         logins
+    }
+
+    /// Returns the queue for the streams with which other nodes offer credentials.
+    fn keep_credentials(
+        &self,
+        calls: &Calls,
+        shown: &Shown,
+        stop: &CancellationToken,
+    ) -> mpsc::Sender<shoal_net::IncomingStream> {
+        let vault = Vault::new(self.identity.secret.clone());
+        let lasting = LastingCredentials::load(
+            self.credentials.held.clone(),
+            calls.clone(),
+            vault,
+            &self.args.data_dir,
+        );
+        let (mut state, (offers, queue)) = (shown.state.subscribe(), mpsc::channel(16));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+            if state
+                .wait_for(|state| *state == NodeState::Active)
+                .await
+                .is_ok()
+            {
+                lasting.run(queue).await;
+            }
+        }));
+        offers
     }
 
     fn start_tunnels(&self, calls: &Calls, shown: &Shown, stop: &CancellationToken) -> Tunnels {

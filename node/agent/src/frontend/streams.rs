@@ -9,7 +9,10 @@ use shoal_storage::{Storage, calls::Calls, images::ImageServer};
 use tokio_util::sync::CancellationToken;
 
 use super::tunnels::Tunnels;
-use crate::{logs::Logs, tasks::credentials::SharedCredentials};
+use crate::{
+    logs::Logs,
+    tasks::{credentials::SharedCredentials, lasting_credentials::OFFER},
+};
 
 /// The receivers of streams.
 pub(crate) struct StreamReceivers {
@@ -20,6 +23,8 @@ pub(crate) struct StreamReceivers {
     pub(crate) balancer: Balancer,
     pub(crate) storage: Storage,
     pub(crate) credentials: Arc<SharedCredentials>,
+    /// Takes the credentials that other nodes offer.
+    pub(crate) offers: tokio::sync::mpsc::Sender<IncomingStream>,
     pub(crate) logs: Logs,
 }
 
@@ -42,6 +47,11 @@ impl StreamReceivers {
             else {
                 continue;
             };
+            if stream.header.0 == [OFFER] {
+                // If the queue is full, the other node tries again later.
+                let _ = self.offers.try_send(stream);
+                continue;
+            }
             let IncomingStream {
                 from,
                 header,

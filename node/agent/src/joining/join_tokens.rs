@@ -42,11 +42,18 @@ impl JoinHello {
     /// Refuses a machine whose program does not know the settings of one of these services.
     pub(crate) fn check_version<'a>(
         &self,
-        mut specs: impl Iterator<Item = &'a ServiceSpec>,
+        specs: impl Iterator<Item = &'a ServiceSpec>,
         has_lans_or_zones: bool,
     ) -> Result<(), JoinRefusal> {
-        match self.feature_level < ServiceSpec::EXTRAS_LEVEL
-            && (has_lans_or_zones || specs.any(|spec| spec.has_extras() || spec.allowed_visitors().is_some()))
+        let levels = specs.map(|spec| match spec.recovery_setting() {
+            Some(_) => ServiceSpec::RECOVERY_LEVEL,
+            None if spec.has_extras() || spec.allowed_visitors().is_some() => {
+                ServiceSpec::EXTRAS_LEVEL
+            }
+            None => 0,
+        });
+        let mut needed = levels.chain(has_lans_or_zones.then_some(ServiceSpec::EXTRAS_LEVEL));
+        match needed.any(|level| self.feature_level < level)
         {
             true => Err(JoinRefusal::Other(
                 "this machine's version of Shoal is too old for the cluster's services, zones or addresses: upgrade it"

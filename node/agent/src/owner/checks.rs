@@ -60,6 +60,7 @@ impl Owner {
                 .set_data(shoal_api_types::protection::DataState::of(&self.peer));
         }
         self.floating.follow(&self.peer);
+        self.storage.set_overview(self.peer.data_overview());
         self.view.send_replace(view);
         // After the view, because callers that waited for the state read the view next.
         let now = self.state_now();

@@ -44,6 +44,10 @@ impl Owner {
         self.systemd.stopping();
         match stop {
             Stop::WithTasks => {
+                if crate::system::shutdown::machine_reboots() {
+                    self.peer
+                        .report_finding(shoal_scheduler::recovery::Finding::Reboots);
+                }
                 tracing::info!(
                     "stopping this node's tasks, and then the agent; interrupt once more to end the agent at once"
                 );

@@ -19,6 +19,9 @@ impl Owner {
             } => {
                 let slots = slot.map_or_else(|| self.peer.slots_of(service), |slot| vec![slot]);
                 let lease = self.peer.lease_holder(service);
+                let explained = slots.iter().take(why::SLOTS_MAX);
+                let prospects =
+                    Vec::from_iter(explained.map(|slot| self.peer.prospect_of(service, *slot)));
                 later(reply, move || {
                     why::answer(
                         &view,
@@ -27,7 +30,10 @@ impl Owner {
                         service,
                         &slots,
                         slot,
-                        lease.as_deref(),
+                        why::Known {
+                            lease: lease.as_deref(),
+                            prospects: &prospects,
+                        },
                     )
                 });
             }

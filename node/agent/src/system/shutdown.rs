@@ -11,6 +11,8 @@ use tokio::{process::Command, time::timeout};
 
 /// This variable names the file that `shoal-shutdown.service` writes. `shoal.service` sets it.
 const FILE_VARIABLE: &str = "SHOAL_SHUTDOWN_FILE";
+/// What the file says during a shutdown after which the machine boots again.
+const REBOOTING: &str = "rebooting";
 /// An init system that is shutting down may be very slow to answer. In the meantime, the agent continues to work. By
 /// default, systemd gives a service 90 s to stop before it kills the service. So half of that time is left to hand over
 /// tasks.
@@ -30,11 +32,17 @@ pub(crate) async fn machine_goes_down() -> bool {
     }
 }
 
+/// Whether the file announces a reboot.
+pub(crate) fn machine_reboots() -> bool {
+    let state = std::env::var_os(FILE_VARIABLE).and_then(|file| fs::read_to_string(file).ok());
+    state.is_some_and(|state| state.trim() == REBOOTING)
+}
+
 /// Whether the machine is shutting down, according to the file. `None`: the file is missing or says something else.
 fn read_state(file: &OsStr) -> Option<bool> {
     match fs::read_to_string(file).ok()?.trim() {
         "running" => Some(false),
-        "stopping" => Some(true),
+        "stopping" | REBOOTING => Some(true),
         _ => None,
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod credentials;
 pub(crate) mod devices;
+pub(crate) mod lasting_credentials;
 pub(crate) mod local_engine;
 pub(crate) mod network_finder;
 pub(crate) mod task_files;

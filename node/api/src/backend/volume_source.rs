@@ -21,9 +21,17 @@ pub trait VolumeSource: Send + Sync + 'static {
 
     /// Lets a node do a job, and returns its answer. The error is for users.
     fn run(&self, node: NodeId, job: Job) -> BoxFuture<'_, Result<Value, String>>;
+
+    /// The storage of this node, if it has one.
+    fn storage(&self) -> Option<&Storage> {
+        None
+    }
 }
 
 impl VolumeSource for Storage {
+    fn storage(&self) -> Option<&Storage> {
+        Some(self)
+    }
     fn run(&self, node: NodeId, job: Job) -> BoxFuture<'_, Result<Value, String>> {
         Box::pin(async move {
             self.run_on(node, job)

@@ -44,6 +44,8 @@ const OLDEST_OF_DOCKER_29: ApiVersion = ApiVersion(44);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Timeout for an answer of the engine that is merged with this node's own.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// The engine answers before a command has started. A pause waits this much longer.
+const COMMAND_START_TIME: Duration = Duration::from_secs(1);
 /// Maximum size of an answer that is merged, in bytes.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
@@ -70,6 +72,13 @@ pub(crate) async fn pass(
 pub(crate) async fn forward(handle: &Handle, mut request: Request) -> Result<Response, ApiError> {
     let version = request.extensions().get::<ApiVersion>().copied();
     let stop = request.extensions().get::<Stop>().cloned();
+    let parts = Vec::from_iter(request.uri().path().split('/'));
+    let command = match parts[..] {
+        ["", "containers", _, "exec"] | ["", "exec", _, "start"] => {
+            Some(handle.engine.begin_command().await)
+        }
+        _ => None,
+    };
     let Some(engine) = connect(handle).await else {
         return match handle.engine.silence() {
             Some(silence) => Err(ApiError::Engine(silence)),
@@ -91,6 +100,12 @@ pub(crate) async fn forward(handle: &Handle, mut request: Request) -> Result<Res
             return Err(handle.engine.silence().map_or(ApiError::Stopping, ApiError::Engine));
         }
     };
+    if let Some(command) = command {
+        tokio::spawn(async move {
+            tokio::time::sleep(COMMAND_START_TIME).await;
+            drop(command);
+        });
+    }
     if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
         let engine = hyper::upgrade::on(&mut answer);
         let stop = stop.map_or_else(CancellationToken::new, |stop| stop.0);

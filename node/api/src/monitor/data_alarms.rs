@@ -5,10 +5,10 @@ use std::time::Duration;
 use shoal_api_types::protection::Protection;
 use shoal_scheduler::view::{ClusterView, NodeStatus, utc};
 
-use super::patience::{Failing, Patience};
 use super::{
     alarms::{Alarms, Subject},
     failures::node_name,
+    patience::{Failing, Patience},
 };
 
 /// A copy that has failed is tried again after its interval, or after this time.
@@ -52,9 +52,14 @@ impl DataAlarms {
                 .filter(|one| now.abs_diff(one.restored_at) < RESTORE_SHOWN_FOR)
             {
                 let (node, at) = (node_name(view, home), utc(restore.taken_at));
-                let text = format!(
-                    "{slot} was restored on {node} from a snapshot of {at}, and lacks what was written after that"
-                );
+                let text = match restore.is_lossless() {
+                    true => format!(
+                        "{slot} has moved to {node} with all its data, because its machine was sick or shut down"
+                    ),
+                    false => format!(
+                        "{slot} was restored on {node} from a snapshot of {at}, and lacks what was written after that"
+                    ),
+                };
                 alarms.insert(
                     Subject::Restore(slot.clone(), restore.restored_at.as_secs()),
                     text,

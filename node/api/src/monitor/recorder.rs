@@ -8,10 +8,9 @@ use shoal_membership::NodeId;
 use shoal_runtime::BoxFuture;
 use shoal_scheduler::{
     floating::AddressView,
-    sites::{self, CertificateFacts, SiteState},
-};
-use shoal_scheduler::{
+    recovery::DataOverview,
     registry::Key,
+    sites::{self, CertificateFacts, SiteState},
     task::{ServiceId, TaskState},
     view::ClusterView,
 };
@@ -20,12 +19,12 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::site_alarms::SiteAlarms;
 use super::{
     alarms::{self, Alarms, Subject},
     changes::{self, Change, Places},
     data_alarms::DataAlarms,
     failures::node_name,
+    site_alarms::SiteAlarms,
     timeline::{Entry, Timeline},
 };
 
@@ -66,7 +65,12 @@ pub struct Recorder {
 
 impl Recorder {
     /// Runs until the view's channel closes. The node must know its cluster already.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        self.run_with(watch::Sender::default().subscribe()).await;
+    }
+
+    /// Like [`Self::run`], and also raises alarms about other writers of the tasks' data.
+    pub async fn run_with(mut self, overview: watch::Receiver<DataOverview>) {
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
         let (mut places, mut alarms) = (Places::default(), self.earlier_alarms());
@@ -75,6 +79,13 @@ impl Recorder {
             let view = self.view.borrow_and_update().clone();
             let now = wall_time::now();
             let mut current = alarms::current(&view, &alarms, now);
+            current.extend(
+                overview
+                    .borrow()
+                    .other_writers
+                    .iter()
+                    .map(|(service, words)| (Subject::Service(*service), words.clone())),
+            );
             let protection = Protection::of(&view, &self.data.borrow(), None, now.as_secs());
             current.extend(of_data.current(&view, &protection, &alarms, now));
             let sites = sites::states(&view, &self.certificates.borrow_and_update(), now);

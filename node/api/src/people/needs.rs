@@ -116,7 +116,7 @@ fn need_of_shoal(method: &str, parts: &[&str]) -> Need {
             ],
         ) => Need::Nothing,
         ("GET", ["containers"]) => Need::ContainerList(ListForm::Shoal),
-        ("GET", ["why" | "sites" | "traffic" | "failures", ..]) => {
+        ("GET", ["why" | "recovery" | "sites" | "traffic" | "failures", ..]) => {
             Need::Rule(Verb::Read, Kind::Services)
         }
         ("GET", ["health", _]) => Need::Rule(Verb::Logs, Kind::Services),

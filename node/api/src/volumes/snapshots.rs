@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use axum::{extract::State, response::Response};
-use shoal_api_types::jobs::Job;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use shoal_api_types::jobs::{DataJob, FileRequest, Job};
 use shoal_scheduler::order::{Order, OrderError};
 
 use super::carry_out_and_answer;
@@ -12,7 +13,14 @@ use crate::{
     http::{body, body::RawText, error::ApiError, query::Parameters},
 };
 
-/// `POST /shoal/v1/snapshots/jobs[?node=]`: a node does the [`Job`] in the body. The answer may take hours. If the client
+#[derive(serde::Deserialize)]
+#[serde(untagged)]
+enum AnyJob {
+    First(Box<Job>),
+    Further(DataJob),
+}
+
+/// `POST /shoal/v1/snapshots/jobs[?node=]`: a node does the job in the body. The answer may take hours. If the client
 /// goes away, the work ends.
 pub(crate) async fn run(
     State(handle): State<Handle>,
@@ -20,7 +28,7 @@ pub(crate) async fn run(
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
     // The parser's message could quote a password.
-    let job: Job = serde_json::from_str(&text).map_err(|_| {
+    let job: AnyJob = serde_json::from_str(&text).map_err(|_| {
         ApiError::Bad("the body is no job that this version of Shoal knows".to_owned())
     })?;
     let view = handle.view.borrow().clone();
@@ -38,7 +46,16 @@ pub(crate) async fn run(
         Some(node) => lookup::node(&view, node, Purpose::Write)?.id,
         None => view.this_node,
     };
-    let answer = handle.volumes.run(node, job).await;
+    let answer = match job {
+        AnyJob::First(job) => handle.volumes.run(node, *job).await,
+        AnyJob::Further(job) => {
+            let storage = handle.volumes.storage().ok_or(ApiError::PageNotFound)?;
+            storage
+                .run_data_job(node, job)
+                .await
+                .map_err(|failure| failure.reason)
+        }
+    };
     body::json(&answer.map_err(OrderError::Volume)?)
 }
 
@@ -76,4 +93,41 @@ pub(crate) async fn forget(
         return Err(ApiError::Bad("snapshot must be provided".to_owned()));
     }
     carry_out_and_answer(&handle, Order::ForgetSnapshot { snapshot }, concern).await
+}
+
+/// `POST /shoal/v1/snapshots/file`: the file that the [`FileRequest`] in the body names. After a later failure, the answer
+/// breaks off.
+pub(crate) async fn file(
+    State(handle): State<Handle>,
+    RawText(text): RawText,
+) -> Result<Response, ApiError> {
+    // The parser's message could quote a password.
+    let request: FileRequest = serde_json::from_str(&text)
+        .map_err(|_| ApiError::Bad("the body names no file of a snapshot".to_owned()))?;
+    let mut pieces = handle
+        .volumes
+        .storage()
+        .ok_or(ApiError::PageNotFound)?
+        .extract(request);
+    let first = pieces
+        .recv()
+        .await
+        .transpose()
+        .map_err(|failure| OrderError::Volume(failure.reason))?;
+    let rest =
+        stream::poll_fn(move |context| pieces.poll_recv(context)).map_err(|failure| failure.reason);
+    Ok(Response::new(axum::body::Body::from_stream(
+        stream::iter(first.map(Ok)).chain(rest),
+    )))
+}
+
+/// `GET /shoal/v1/recovery`: what happens to the data that has copies, and what endangers data.
+pub(crate) async fn recovery(State(handle): State<Handle>) -> Result<Response, ApiError> {
+    let storage = handle.volumes.storage().ok_or(ApiError::PageNotFound)?;
+    let (view, mut overview) = (
+        handle.view.borrow().clone(),
+        storage.overview().borrow().clone(),
+    );
+    overview.retain(|service| view.services.contains_key(service));
+    body::json(&overview)
 }

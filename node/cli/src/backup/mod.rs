@@ -8,7 +8,10 @@ mod schedule;
 mod settings;
 
 use clap::{Args, Subcommand};
-use shoal_api_types::{contents::Summary, jobs::Job};
+use shoal_api_types::{
+    contents::Summary,
+    jobs::{FileSource, Job},
+};
 use shoal_client::error::CliError;
 
 use self::repository::RepositoryArgs;
@@ -45,6 +48,8 @@ pub(crate) enum BackupCommand {
     Ls(LsArgs),
     /// Restore a backup, or some of its services
     Restore(restore::RestoreArgs),
+    /// Get one file out of a backup
+    Get(GetArgs),
     /// Rehearse a restore and read all data, without changing the cluster
     Verify(restore::VerifyArgs),
     /// Make backups regularly; without options, show the schedule and how the last backup went
@@ -60,11 +65,24 @@ pub(crate) struct LsArgs {
     list: ListArgs,
 }
 
+/// Options of `backup get`.
+#[derive(Args, Debug)]
+#[command(allow_missing_positional = true)]
+pub(crate) struct GetArgs {
+    /// Id of the backup [default: the newest complete one]
+    backup: Option<String>,
+    #[command(flatten)]
+    file: crate::snapshot::file::FileArgs,
+    #[command(flatten)]
+    repository: RepositoryArgs,
+}
+
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, command: BackupCommand) -> Result<(), CliError> {
     super::restoring::check_admin(session).await?;
     match command {
         BackupCommand::Create(args) => create(session, &args).await,
+        BackupCommand::Get(args) => get(session, &args).await,
         BackupCommand::Ls(args) => ls(session, &args).await,
         BackupCommand::Restore(args) => restore::run(session, &args).await,
         BackupCommand::Verify(args) => restore::verify(session, args).await,
@@ -78,7 +96,15 @@ async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliE
         "Backing up to {}. The first backup of large volumes takes long",
         repository::shown(&repository.location)
     ))?;
-    let summary: Summary = job(session, None, &Job::CreateBackup { repository }).await?;
+    let summary: Summary = job(
+        session,
+        None,
+        &Job::CreateBackup {
+            repository: repository.clone(),
+        },
+    )
+    .await?;
+    repository::warn_of_same_disk(session, repository).await?;
     if summary.is_in_new_repository {
         session.out.note(repository::NEW_REPOSITORY)?;
     }
@@ -96,6 +122,22 @@ async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliE
         true => Ok(()),
         false => Err(CliError::failed(missing.collect::<Vec<_>>().join("\n"))),
     }
+}
+
+async fn get(session: &mut Session, args: &GetArgs) -> Result<(), CliError> {
+    let (repository, _) = args.repository.read(session).await?;
+    let (_, contents) = choosing::choose(session, &repository, args.backup.as_deref()).await?;
+    let volumes = contents.parts.iter().flat_map(|part| {
+        let source = FileSource::Backup {
+            repository: repository.clone(),
+            snapshot: part.snapshot.clone(),
+        };
+        part.names()
+            .into_iter()
+            .map(move |name| (name, source.clone()))
+    });
+    let specs = Vec::from_iter(contents.services.iter().map(crate::restoring::read));
+    args.file.get(session, &specs, volumes.collect()).await
 }
 
 async fn ls(session: &mut Session, args: &LsArgs) -> Result<(), CliError> {

@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use shoal_api_types::objects::Info;
-use shoal_api_types::repository::{Folder, Location, Repository};
+use shoal_api_types::{
+    objects::Info,
+    repository::{Folder, Location, Repository},
+};
 use shoal_client::error::CliError;
 
 use super::super::session::Session;
@@ -114,4 +116,25 @@ pub(super) fn shown(location: &Location) -> String {
             }
         }
     }
+}
+
+/// Names the volumes that a repository does not protect.
+pub(super) async fn warn_of_same_disk(
+    session: &mut Session,
+    repository: Repository,
+) -> Result<(), CliError> {
+    // Older agents don't know the job.
+    let names: Vec<String> = crate::restoring::job(
+        session,
+        None,
+        &shoal_api_types::jobs::DataJob::OnSameDisk { repository },
+    )
+    .await
+    .unwrap_or_default();
+    if names.is_empty() {
+        return Ok(());
+    }
+    session.out.note(&crate::format::words::harmless(&format!(
+        "warning: the repository is on the same disk as {}, so it does not count as protection. Use another disk or machine", names.join(", ")
+    )))
 }

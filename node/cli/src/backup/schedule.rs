@@ -5,9 +5,9 @@ use std::time::Duration;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use clap::Args;
 use serde_json::{Value, json};
-use shoal_api_types::objects::{File, FileContents, Info, spec};
 use shoal_api_types::{
     jobs::{Job, Schedule},
+    objects::{File, FileContents, Info, spec},
     protection::LastBackup,
     repository::{Location, Repository},
 };
@@ -95,6 +95,7 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
     if is_new {
         session.out.note(NEW_REPOSITORY)?;
     }
+    super::repository::warn_of_same_disk(session, schedule.repository.clone()).await?;
     store(session, &schedule, node).await
 }
 

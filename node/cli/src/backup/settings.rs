@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use serde_json::json;
-use shoal_api_types::objects::{Me, NamespaceQuota, User, spec};
-use shoal_api_types::{contents::Contents, jobs::Job, repository::Repository};
+use shoal_api_types::{
+    contents::Contents,
+    jobs::Job,
+    objects::{Me, NamespaceQuota, User, spec},
+    repository::Repository,
+};
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::spec::ServiceSpec;
@@ -108,10 +112,25 @@ pub(super) async fn check_people(
 }
 
 pub(super) async fn before_services(
-    session: &Session,
+    session: &mut Session,
     contents: &Contents,
     machines: &[Machine],
 ) -> Result<(), CliError> {
+    let (saved, own) = (
+        &contents.settings,
+        session
+            .client
+            .get::<shoal_api_types::objects::Info>("/info")
+            .await?
+            .swarm
+            .cluster
+            .spec,
+    );
+    for (zone, _) in saved.floating_zones() {
+        for address in &saved.floating_addresses(zone) - &own.floating_addresses(zone) {
+            session.out.note(&format!("Adding floating address {address}. `shoal address ls` shows whether a machine can hold it"))?;
+        }
+    }
     job::<()>(
         session,
         None,

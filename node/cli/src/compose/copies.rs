@@ -2,13 +2,12 @@
 //!
 //! The options are kept in a config outside of the stack, so that they outlive `down`, as the data does.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use shoal_api_types::objects::File;
-use shoal_api_types::protection::COPIES_LABEL;
+use shoal_api_types::{objects::File, protection::COPIES_LABEL};
 use shoal_client::{error::CliError, query::Target};
 use shoal_scheduler::{
     placement,
@@ -21,23 +20,38 @@ use super::{
 };
 use crate::{file, session::Session};
 
+/// The stored options of a project that is protected as a whole have this setting. Others keep the defaults of volumes.
+const TOGETHER: &str = "together";
+/// The defaults of such a project.
+const EVERY: &str = "1m";
+const RESTORE_AFTER: &str = "1m";
+const PAUSE_SHARE: &str = "1%";
+/// The stored option with the paths of `--copy-folder`, as a list in JSON.
+const FOLDERS: &str = "folders";
+
 #[derive(Args, Debug)]
 pub(super) struct CopiesArgs {
-    /// Keep copies of all data on this many other machines, also of images that no registry has; the project remembers
+    /// Keep copies of all data on this many other machines, and of the images; the project remembers
     /// this until you give 0
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(..=8))]
     copies: Option<u8>,
-    /// The time between two copies [default: 5m]
+    /// The time between two copies [default: 1m, or longer if pauses would take over 1% of the time]
     #[arg(long, value_name = "TIME")]
     copy_every: Option<String>,
-    /// Restore a copy when the machine with the data has been gone for this long, or `never` [default: 10m]
+    /// Restore a copy when the machine with the data has been gone for this long, or `never` [default: 1m]
     #[arg(long, value_name = "TIME")]
     restore_after: Option<String>,
+    /// Also copy this folder, which copies would leave out; may be given several times
+    #[arg(long, value_name = "PATH", value_parser = |text: &str| std::path::absolute(text))]
+    copy_folder: Vec<PathBuf>,
 }
 
 impl CopiesArgs {
     pub(super) const fn are_given(&self) -> bool {
-        self.copies.is_some() || self.copy_every.is_some() || self.restore_after.is_some()
+        self.copies.is_some()
+            || self.copy_every.is_some()
+            || self.restore_after.is_some()
+            || !self.copy_folder.is_empty()
     }
 }
 
@@ -47,6 +61,8 @@ pub(super) struct ProjectCopies {
     name: String,
     /// The config that has the earlier options as its labels.
     stored: Option<File>,
+    /// The folders that this command has asked for.
+    pub(super) new_folders: Vec<PathBuf>,
 }
 
 impl ProjectCopies {
@@ -74,11 +90,37 @@ impl ProjectCopies {
                 .collect(),
             name,
             stored,
+            new_folders: Vec::new(),
         })
     }
 
-    pub(super) fn with(mut self, args: &CopiesArgs) -> Result<Self, CliError> {
+    /// `can_copy_together`: whether all machines know how to protect a project as a whole.
+    pub(super) fn with(
+        mut self,
+        args: &CopiesArgs,
+        can_copy_together: bool,
+    ) -> Result<Self, CliError> {
+        let is_new = !self.is_on() && args.copies.is_some();
+        let folders = std::collections::BTreeSet::from_iter(
+            self.folders().into_iter().chain(args.copy_folder.clone()),
+        );
+        if !self.is_on() && !is_new && !folders.is_empty() {
+            return Err(CliError::usage(
+                "--copy-folder has no effect without --copies",
+            ));
+        }
+        self.new_folders.clone_from(&args.copy_folder);
         let given = [
+            (
+                TOGETHER,
+                (is_new && can_copy_together).then(|| "true".to_owned()),
+            ),
+            (
+                FOLDERS,
+                serde_json::to_string(&folders)
+                    .ok()
+                    .filter(|_| !folders.is_empty()),
+            ),
             ("copies", args.copies.map(|count| count.to_string())),
             ("every", args.copy_every.clone()),
             ("restore_after", args.restore_after.clone()),
@@ -89,7 +131,7 @@ impl ProjectCopies {
                 .filter_map(|(name, value)| Some((name.to_owned(), value?))),
         );
         let mut mount = json!({"Source": "any"});
-        self.label(&mut mount);
+        self.label(&mut mount, false);
         let spec = ServiceSpec::deserialize(
             json!({"TaskTemplate": {"ContainerSpec": {"Mounts": [mount]}}}),
         )
@@ -119,6 +161,24 @@ impl ProjectCopies {
         self.settings.contains_key("copies")
     }
 
+    pub(super) fn is_whole(&self) -> bool {
+        self.settings.contains_key(TOGETHER)
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.settings
+            .get("copies")
+            .and_then(|count| count.parse().ok())
+            .unwrap_or(0)
+    }
+
+    pub(super) fn folders(&self) -> Vec<PathBuf> {
+        self.settings
+            .get(FOLDERS)
+            .and_then(|list| serde_json::from_str(list).ok())
+            .unwrap_or_default()
+    }
+
     pub(super) async fn store(&self, session: &Session) -> Result<(), CliError> {
         if let Some(config) = &self.stored {
             if config.spec.labels == self.settings {
@@ -141,8 +201,21 @@ impl ProjectCopies {
         Ok(())
     }
 
-    fn label(&self, mount: &mut Value) {
-        for (name, value) in &self.settings {
+    /// `may_join`: whether the volume can stay with the project's other data.
+    fn label(&self, mount: &mut Value, may_join: bool) {
+        let share = (!self.settings.contains_key("every")).then_some(("pause_share", PAUSE_SHARE));
+        let defaults = [("every", EVERY), ("restore_after", RESTORE_AFTER)]
+            .into_iter()
+            .chain(share)
+            .filter(|_| self.is_whole());
+        let given = self
+            .settings
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
+        for (name, value) in defaults
+            .chain(given)
+            .filter(|(name, _)| *name != FOLDERS && (may_join || *name != TOGETHER))
+        {
             mount["VolumeOptions"]["Labels"][format!("shoal.{name}")] = json!(value);
         }
     }
@@ -153,7 +226,7 @@ impl ProjectCopies {
             return Vec::new();
         };
         let (specs, mut warnings) = (Vec::from_iter(drafts.iter().map(Draft::spec)), Vec::new());
-        let groups = placement::groups(&Vec::from_iter(&specs));
+
         let managers = Vec::from_iter(
             cluster
                 .nodes
@@ -161,21 +234,26 @@ impl ProjectCopies {
                 .filter(|node| node.spec.role == "manager")
                 .map(|node| node.id.as_str()),
         );
-        for (index, (draft, spec)) in drafts.iter_mut().zip(&specs).enumerate() {
+        let places = places(&specs, &managers, cluster);
+        let movable = places.iter().zip(&specs).filter(|(able, spec)| {
+            able.len() > 1 && spec.container().mounts.iter().any(Mount::is_local_data)
+        });
+        let common = managers
+            .iter()
+            .filter(|id| movable.clone().all(|(able, _)| able.contains(id)))
+            .count();
+        for ((draft, spec), able) in drafts
+            .iter_mut()
+            .zip(&specs)
+            .zip(places.iter().map(Vec::len))
+        {
             draft.json["Labels"][COPIES_LABEL] = json!(count);
-            let group = groups
-                .iter()
-                .find(|group| group.contains(&index))
-                .cloned()
-                .unwrap_or(vec![index]);
-            let able = managers
-                .iter()
-                .filter(|id| {
-                    group
-                        .iter()
-                        .all(|member| cluster.suits(id, &specs[*member]))
-                })
-                .count();
+            // With two managers, data that is tied to one has the same settings as the rest, and would tie that down, too.
+            let may_join = if able > 1 {
+                common > 1
+            } else {
+                managers.len() != 2
+            };
             // A lease would only stop the task whenever its machine is cut off.
             let is_manual =
                 able < 2 || (managers.len() < 3 && !self.settings.contains_key("restore_after"));
@@ -201,7 +279,7 @@ impl ProjectCopies {
                     }
                     let is_own = mount.is_local_data() && !is_excluded && spec.copies().is_none();
                     if is_own || mount.is_shared() {
-                        self.label(json);
+                        self.label(json, is_own && may_join);
                     }
                     if is_manual && (is_own || (mount.is_shared() && managers.len() < 3)) {
                         json["VolumeOptions"]["Labels"]["shoal.restore_after"] = json!("never");
@@ -225,4 +303,23 @@ impl ProjectCopies {
         }
         warnings
     }
+}
+
+/// For each service, the managers that suit it and all services that must run beside it.
+fn places<'a>(specs: &[ServiceSpec], managers: &[&'a str], cluster: &Cluster) -> Vec<Vec<&'a str>> {
+    let groups = placement::groups(&Vec::from_iter(specs));
+    let of = |index| {
+        let group = groups
+            .iter()
+            .find(|group| group.contains(&index))
+            .cloned()
+            .unwrap_or(vec![index]);
+        let able = managers.iter().filter(|id| {
+            group
+                .iter()
+                .all(|member| cluster.suits(id, &specs[*member]))
+        });
+        able.copied().collect()
+    };
+    (0..specs.len()).map(of).collect()
 }

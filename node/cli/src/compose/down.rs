@@ -33,6 +33,8 @@ pub(super) struct DownArgs {
     #[arg(long)]
     remove_orphans: bool,
     #[command(flatten)]
+    undo: crate::undo::UndoArgs,
+    #[command(flatten)]
     write: WriteArgs,
     #[command(flatten)]
     only: Selection,
@@ -57,6 +59,16 @@ pub(super) async fn run(
             .into_iter()
             .partition(is_known);
     let cluster = Cluster::fetch(&session.client).await?;
+    // Many people update an app with `down`, `pull` and `up`.
+    if !args.volumes && args.only.services.is_empty() {
+        let all = Vec::from_iter(
+            services
+                .iter()
+                .chain(&orphans)
+                .map(|one| one.object.clone()),
+        );
+        args.undo.prepare(session, &name, &all, false).await?;
+    }
     for wave in waves(&services) {
         for service in &wave {
             remove::part(
@@ -87,6 +99,7 @@ pub(super) async fn run(
                 .await?;
         }
         remove_volumes(session, &volumes, &data).await?;
+        crate::undo::forget(session, &name, 0).await?;
         ProjectCopies::stored(session, &name)
             .await?
             .off()

@@ -15,6 +15,8 @@ use shoal_scheduler::spec::{Folder, Mount, MountType, ServiceSpec};
 
 use super::{
     cluster::{Cluster, Deployed},
+    copies::ProjectCopies,
+    coverage::Coverage,
     draft::{Draft, MOUNTS},
     project::Project,
     travelling,
@@ -26,8 +28,7 @@ pub(super) struct Folders<'a> {
     pub(super) project: &'a Project,
     pub(super) cluster: &'a Cluster,
     pub(super) deployed: &'a [Deployed],
-    /// Whether the project has asked for copies of all its data.
-    pub(super) has_copies: bool,
+    pub(super) copies: &'a ProjectCopies,
 }
 
 fn overlap(one: &Path, other: &Path) -> bool {
@@ -40,6 +41,7 @@ impl Folders<'_> {
         &self,
         drafts: &mut [Draft],
         files: &mut Vec<FilePlan>,
+        coverage: &mut Coverage,
     ) -> Result<(), CliError> {
         let mut binds = Vec::new();
         for (index, draft) in drafts.iter_mut().enumerate() {
@@ -76,18 +78,49 @@ impl Folders<'_> {
             }
         }
         let paths = BTreeSet::from_iter(housed.iter().map(|(_, path)| *path));
+        if let Some(unknown) = self.copies.new_folders.iter().find(|asked| {
+            !binds.iter().any(|(_, mount)| {
+                overlap(asked, mount.source.as_ref())
+                    && !Folder::is_of_system(&asked.to_string_lossy())
+            })
+        }) {
+            return Err(CliError::usage(format!(
+                "--copy-folder {}: no service mounts it, or each machine has its own",
+                unknown.display()
+            )));
+        }
         for root in paths
             .iter()
             .filter(|path| !path.ancestors().skip(1).any(|above| paths.contains(above)))
         {
-            let is_kept = (self.has_copies && *root == self.project.folder())
+            let is_kept = (self.copies.is_on() && *root == self.project.folder())
+                || self
+                    .copies
+                    .folders()
+                    .iter()
+                    .any(|asked| overlap(root, asked))
                 || housed.iter().any(|(index, path)| {
                     path.starts_with(root) && drafts[*index].spec().keeps(root)
                 });
             let is_special = root
                 .metadata()
                 .is_ok_and(|found| !found.is_dir() && !found.is_file());
-            let folder = self.folder(root, is_kept && !is_special)?;
+            let mut folder = self.folder(root, is_kept && !is_special)?;
+            let is_written = written.iter().any(|path| path.starts_with(root));
+            // A folder that has copies keeps them when it grows.
+            let has_copies = self
+                .deployed
+                .iter()
+                .filter(|one| one.spec.copies().is_some())
+                .flat_map(Deployed::folders)
+                .any(|(_, known)| known.anchor == folder.anchor && known.moves);
+            if self.copies.is_whole()
+                && !folder.moves
+                && !is_special
+                && (has_copies || (!self.is_elsewhere(root) && coverage.admits(root, is_written)))
+            {
+                folder = self.folder(root, true)?;
+            }
             for index in BTreeSet::from_iter(
                 housed
                     .iter()

@@ -8,10 +8,9 @@ use shoal_client::{
     error::CliError,
     query::{Filters, Target},
 };
-use shoal_scheduler::spec::Availability;
 use shoal_scheduler::{
     placement,
-    spec::{DataPolicy, Folder, Mode, ServiceSpec},
+    spec::{Availability, DataPolicy, Folder, Mode, ServiceSpec},
 };
 
 use super::{
@@ -136,11 +135,24 @@ impl Folders<'_> {
                     .flat_map(|spec| volumes(spec))
                     .any(|name| name == home.name)
         });
+        // New volumes join the project's data, wherever that is now. A new folder may have files on this machine.
+        let has_folder = members
+            .iter()
+            .flat_map(|spec| &spec.container().mounts)
+            .any(|mount| mount.target.starts_with(Folder::ANCHORS));
+        let joined = self
+            .deployed
+            .iter()
+            .filter(|one| !has_folder && one.spec.stays_together());
+        let with_project = joined
+            .flat_map(|one| volumes(&one.spec))
+            .find_map(|name| cluster.home_of(name));
         let mut others = Vec::from_iter(&cluster.nodes);
         others.sort_by_key(|node| {
             (
                 node.status.state != "ready",
                 node.spec.availability != Availability::Active,
+                Some(node.id.as_str()) != with_project,
                 node.id != cluster.me,
             )
         });

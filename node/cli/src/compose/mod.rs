@@ -7,6 +7,7 @@
 mod cluster;
 mod config;
 mod copies;
+mod coverage;
 mod docker;
 mod down;
 mod draft;
@@ -45,6 +46,8 @@ enum ComposeCommand {
     Up(up::UpArgs),
     /// Remove the app's services and networks; its data stays
     Down(down::DownArgs),
+    /// Go back to the version before the last update, with the data of that time; the present data is kept as a snapshot
+    Undo,
     /// List the app's tasks
     Ps(ps::PsArgs),
     /// Show the output of services
@@ -80,6 +83,7 @@ pub(super) async fn run(
     match command {
         ComposeCommand::Up(args) => up::run(session, &project, args).await,
         ComposeCommand::Down(args) => down::run(session, &project, args).await,
+        ComposeCommand::Undo => crate::undo::run(session, &project.name()?).await,
         ComposeCommand::Ps(args) => ps::run(session, &project.name()?, args).await,
         ComposeCommand::Logs(args) => logs::run(session, &project.name()?, &args).await,
         ComposeCommand::Exec(args) => exec::run(session, &project.name()?, args).await,

@@ -1,14 +1,15 @@
 //! Says where an app answers, where its data is, and which services depend on one machine.
 
-use std::net::IpAddr;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     time::Duration,
 };
 
-use shoal_api_types::objects::Info;
-use shoal_api_types::protection::{COPIES_LABEL, Protection};
+use shoal_api_types::{
+    objects::Info,
+    protection::{COPIES_LABEL, Protection},
+};
 use shoal_client::error::CliError;
 use shoal_compose::ANONYMOUS_LABEL;
 use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::duration_text};
@@ -352,16 +353,46 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
                 .line("Their data has no copies. To change that: shoal compose up -d --copies 2")?;
         }
     } else {
-        let protection: Protection = session.client.get("/shoal/v1/protection").await?;
-        for left_out in protection.left_out.iter().filter(|one| {
-            services
-                .iter()
-                .any(|service| service.spec.name == one.service)
-        }) {
-            session
-                .out
-                .note(&format!("warning: copies leave out {left_out}"))?;
-        }
+        print_limits(session, project, &services, &cluster).await?;
     }
+    let overview =
+        crate::recover::overview_of(session, services.iter().map(|one| &one.object)).await;
+    if overview.copied.len() > 1 {
+        let names = Vec::from_iter(overview.copied.iter().map(|one| one.name.as_str())).join(", ");
+        session.out.line(&format!(
+            "These parts are copied separately, so they may disagree after a restore: {names}"
+        ))?;
+    }
+    crate::recover::warn(session, &overview)?;
     warn_of_outdated(session, &data, &cluster)
+}
+
+/// Says what copies cost, and what they leave out.
+async fn print_limits(
+    session: &mut Session,
+    project: &str,
+    services: &[Deployed],
+    cluster: &Cluster,
+) -> Result<(), CliError> {
+    if cluster.nodes.len() > 1
+        && services.iter().any(|one| {
+            one.spec
+                .copies()
+                .is_some_and(|copies| copies.restore_after.is_some())
+                && !one.spec.is_per_zone()
+        })
+    {
+        session.out.line(&format!("Without a majority of the machines, the app stops, so that it never runs twice. To go on alone then: shoal recover {project} --force"))?;
+    }
+    let protection: Protection = session.client.get("/shoal/v1/protection").await?;
+    for left_out in protection.left_out.iter().filter(|one| {
+        services
+            .iter()
+            .any(|service| service.spec.name == one.service)
+    }) {
+        session
+            .out
+            .note(&format!("warning: copies leave out {left_out}"))?;
+    }
+    Ok(())
 }

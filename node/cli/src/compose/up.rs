@@ -11,6 +11,7 @@ use super::{
     Selection,
     cluster::{Cluster, Deployed},
     copies::{CopiesArgs, ProjectCopies},
+    coverage::Coverage,
     draft::Draft,
     folders::Folders,
     images::{self, ImageArgs},
@@ -62,6 +63,11 @@ pub(super) struct UpArgs {
     copies: CopiesArgs,
     #[command(flatten)]
     registry: RegistryArgs,
+    /// Don't give the cluster the credentials of your `docker login`. On one of its machines, it gets them by default
+    #[arg(long, conflicts_with = "with_registry_auth")]
+    no_registry_auth: bool,
+    #[command(flatten)]
+    undo: crate::undo::UndoArgs,
     #[command(flatten)]
     write: WriteArgs,
     #[command(flatten)]
@@ -91,19 +97,21 @@ pub(super) async fn run(
             "all services have profiles: choose one with --profile",
         ));
     }
-    let copies = ProjectCopies::stored(session, project.name())
-        .await?
-        .with(&args.copies)?;
+    let copies = ProjectCopies::stored(session, project.name()).await?.with(
+        &args.copies,
+        crate::recover::overview(session).await.can_copy_together,
+    )?;
     if !args.plan {
         images::provide(session, &project, &selected, &args.images).await?;
     }
     let deployed = Deployed::named(session, project.name(), &[]).await?;
     let takeover = Takeover::find(session, project.name()).await;
+    let cluster = Cluster::fetch(&session.client).await?;
     let plan = plan(
         session,
         &project,
         &selected,
-        (&deployed, &takeover, &copies),
+        (&cluster, &deployed, &takeover, &copies),
         &args,
     )
     .await?;
@@ -128,7 +136,11 @@ pub(super) async fn run(
         &plan,
         &existing,
         true,
-        (args.registry, Resolve::Missing),
+        (
+            args.registry
+                .implied(cluster.is_local && !args.no_registry_auth),
+            Resolve::Missing,
+        ),
     )
     .await?;
     let (is_switch, announcement) = (
@@ -147,6 +159,12 @@ pub(super) async fn run(
         "Take the app over?",
         args.yes || !(is_switch || announcement.is_some()),
     )?;
+    if changes.is_update() {
+        let all = Vec::from_iter(deployed.iter().map(|one| one.object.clone()));
+        args.undo
+            .prepare(session, project.name(), &all, true)
+            .await?;
+    }
     copies.store(session).await?;
     takeover.stop(session, &plan).await?;
     let began = (session.now)();
@@ -170,7 +188,7 @@ async fn plan(
     session: &mut Session,
     project: &Project,
     selected: &BTreeSet<&str>,
-    (deployed, takeover, copies): (&[Deployed], &Takeover, &ProjectCopies),
+    (cluster, deployed, takeover, copies): (&Cluster, &[Deployed], &Takeover, &ProjectCopies),
     args: &UpArgs,
 ) -> Result<StackPlan, CliError> {
     let mut plan = StackPlan::of(&project.loaded).map_err(CliError::Failed)?;
@@ -191,10 +209,14 @@ async fn plan(
     let folders = Folders {
         project,
         deployed,
-        has_copies: copies.is_on(),
-        cluster: &Cluster::fetch(&session.client).await?,
+        copies,
+        cluster,
     };
-    folders.assign(&mut drafts, &mut plan.files)?;
+    let mut coverage = Coverage::fetch(session, project.name(), cluster, copies).await?;
+    folders.assign(&mut drafts, &mut plan.files, &mut coverage)?;
+    for warning in coverage.warnings {
+        session.out.note(&warning)?;
+    }
     folders.choose_homes(session, &mut drafts).await?;
     for warning in copies.apply(&mut drafts, folders.cluster) {
         session.out.note(&warning)?;

@@ -97,6 +97,11 @@ impl<'a> Changes<'a> {
         gone.chain(networks).chain(files).chain(services).collect()
     }
 
+    /// Whether a program or setting may run that has not run before.
+    pub(crate) fn is_update(&self) -> bool {
+        self.services.iter().any(StackService::is_new_version)
+    }
+
     /// Makes the changes. Returns the ids of all services of the Compose files. If a change fails, the error says which
     /// ones were made before.
     pub(crate) async fn make(

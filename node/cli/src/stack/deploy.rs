@@ -64,6 +64,8 @@ pub(crate) struct DeployArgs {
     #[command(flatten)]
     registry: RegistryArgs,
     #[command(flatten)]
+    undo: crate::undo::UndoArgs,
+    #[command(flatten)]
     write: WriteArgs,
 }
 
@@ -122,6 +124,9 @@ pub(super) async fn run(
         "Deploy it with `stack deploy` from now on?",
         args.yes || !is_switch,
     )?;
+    if changes.is_update() {
+        args.undo.prepare(session, stack, &existing, true).await?;
+    }
     let ids = changes.make(session, args.write).await?;
     if !(args.wait || args.detach == Some(false)) || ids.is_empty() {
         return Ok(());

@@ -1,8 +1,10 @@
 //! Creates and updates the services of a stack.
 
 use serde_json::Value;
-use shoal_api_types::objects::{Service, spec};
-use shoal_api_types::spec_defaults::ask_for_the_same;
+use shoal_api_types::{
+    objects::{Service, spec},
+    spec_defaults::ask_for_the_same,
+};
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 
@@ -63,6 +65,8 @@ pub(super) struct StackService<'a> {
     pub(super) spec: Value,
     /// The credentials for its registry, if the user wants to send them.
     credentials: Option<String>,
+    /// Whether the user has asked to send them.
+    must_send: bool,
 }
 
 impl<'a> StackService<'a> {
@@ -84,6 +88,7 @@ impl<'a> StackService<'a> {
             name,
             known,
             credentials: registry.header(session, &spec)?,
+            must_send: registry.is_requested(),
             spec,
         })
     }
@@ -92,7 +97,20 @@ impl<'a> StackService<'a> {
     /// replaces no task, but gives the nodes the new credentials.
     pub(super) fn is_changed(&self) -> bool {
         let is_same = |known: &Service| ask_for_the_same(known.spec.json(), &self.spec);
-        self.credentials.is_some() || !self.known.is_some_and(is_same)
+        (self.must_send && self.credentials.is_some()) || !self.known.is_some_and(is_same)
+    }
+
+    /// Whether its new tasks differ from the present ones. A mere restart must not push the way back from an update away.
+    pub(super) fn is_new_version(&self) -> bool {
+        let version = |json: &Value| {
+            let mut json = json.clone();
+            json["TaskTemplate"]["ForceUpdate"] = 0.into();
+            serde_json::json!({"TaskTemplate": json["TaskTemplate"], "Labels": {"extras": json["Labels"][shoal_scheduler::spec::ServiceSpec::EXTRAS_LABEL]}})
+        };
+        self.is_changed()
+            && self.known.is_none_or(|known| {
+                !ask_for_the_same(&version(known.spec.json()), &version(&self.spec))
+            })
     }
 
     /// The change, for the agent to check.

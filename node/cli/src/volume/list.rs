@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_api_types::objects::Volume;
-use shoal_api_types::protection::{Protection, VolumeStatus};
+use shoal_api_types::{
+    objects::Volume,
+    protection::{Protection, VolumeStatus},
+};
 use shoal_client::error::CliError;
 use shoal_options::size;
 
@@ -84,6 +86,10 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
     args.print(&mut session.out, &LAYOUT, rows.collect())?;
     for gap in gaps(&protection).iter().filter(|_| args.is_table()) {
         session.out.note(&harmless(gap))?;
+    }
+    if args.is_table() {
+        let overview = crate::recover::overview(session).await;
+        crate::recover::warn(session, &overview)?;
     }
     let aside = volumes.iter().flat_map(|volume| {
         let snapshots = volume.copies.iter().flat_map(|copies| &copies.set_aside);

@@ -7,7 +7,7 @@ use super::{Stack, json::Object, json_map, texts_by_key};
 use crate::node::{At, Entry, Node, Value};
 
 /// The label of a volume that has no name in the file, or that an image declares.
-pub const ANONYMOUS_LABEL: &str = "com.docker.stack.anonymous";
+pub const ANONYMOUS_LABEL: &str = shoal_scheduler::spec::Mount::ANONYMOUS_LABEL;
 /// The longest chain of `volumes_from`.
 const DEPTH_MAX: usize = 8;
 
@@ -179,14 +179,16 @@ fn labels_of_settings(settings: &Node) -> impl Iterator<Item = (String, String)>
     };
     let number = |key| (key, settings.int_of(key).map(|number| number.to_string()));
     let time = |key| (key, settings.int_of(key).map(quantity::duration_text));
-    let shared = (
-        "shared",
-        settings
-            .get("shared")
-            .map(|_| settings.is_true("shared").to_string()),
-    );
+    let flag = |key| {
+        (
+            key,
+            settings.get(key).map(|_| settings.is_true(key).to_string()),
+        )
+    };
     let all = [
-        shared,
+        flag("shared"),
+        flag("together"),
+        text("pause_share"),
         number("copies"),
         time("every"),
         text("restore_after"),

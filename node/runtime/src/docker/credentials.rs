@@ -1,6 +1,6 @@
 //! Credentials for image registries. Clients send them with a service.
 //!
-//! Nodes keep them in memory only. They are never written to a disk, to the cluster's state or to a log.
+//! They are never written to the cluster's state or to a log, and reach a disk only encrypted.
 
 use std::{
     collections::BTreeMap,

@@ -22,6 +22,7 @@ use super::{
     containerd_store,
     error::EngineError,
     image_fit::{NoImage, fits},
+    incomplete_images,
 };
 
 /// An engine copies a whole image before it begins to answer a request to save or load it.
@@ -97,7 +98,8 @@ pub struct LocalImage {
 async fn inspect(docker: &Docker, name: &str) -> Result<Option<ImageInspect>, Error> {
     match docker.inspect_image(name).await {
         Err(error) if matches!(EngineError::of(&error), EngineError::NotFound(_)) => Ok(None),
-        found => found.map(Some),
+        Err(error) => incomplete_images::describe(docker, error).await.map(Some),
+        Ok(found) => Ok(Some(found)),
     }
 }
 

@@ -185,6 +185,42 @@ impl EngineClient {
         Ok(users.collect())
     }
 
+    /// The running containers that are no tasks of this agent, each with a path of this machine to which it may write.
+    pub async fn foreign_mounts(&self) -> Result<Vec<(String, PathBuf)>, EngineRefusal> {
+        let owner = &self.0.as_ref().ok_or_else(absent)?.owner;
+        let listed = self.docker()?.list_containers(None).await;
+        let mut all = Vec::new();
+        for mut container in listed.map_err(|error| refusal(&error))? {
+            if container
+                .labels
+                .as_ref()
+                .and_then(|all| all.get(labels::OWNER))
+                == Some(owner)
+            {
+                continue;
+            }
+            let (mounts, name) = (container.mounts.take(), name_of(container));
+            for mount in mounts
+                .into_iter()
+                .flatten()
+                .filter(|mount| mount.rw != Some(false))
+            {
+                // Older engines list some volumes without their path.
+                let path = match (mount.source.filter(|path| !path.is_empty()), mount.name) {
+                    (None, Some(volume)) => self
+                        .volume(&volume)
+                        .await
+                        .ok()
+                        .flatten()
+                        .map(|found| found.data),
+                    (path, _) => path.map(PathBuf::from),
+                };
+                all.extend(path.map(|path| (name.clone(), path)));
+            }
+        }
+        Ok(all)
+    }
+
     /// Makes sure that the engine has the image of a service.
     pub async fn fetch_image(&self, service: ServiceId, image: &str) -> Result<(), EngineRefusal> {
         let (shared, docker) = (self.0.as_ref().ok_or_else(absent)?, self.docker()?);

@@ -24,11 +24,13 @@ mod facts;
 mod fenced;
 mod folders;
 mod freezer;
+mod gate;
 mod given_addresses;
 mod hooks;
 mod image_fit;
 mod image_source;
 mod images;
+mod incomplete_images;
 mod labels;
 mod lan_networks;
 mod last_seen;
@@ -44,6 +46,7 @@ mod networks;
 mod new_network;
 mod observed;
 mod other_containers;
+mod pause_timing;
 mod pins;
 mod preparing;
 mod pulling;
@@ -60,6 +63,7 @@ mod task_volumes;
 mod tests;
 mod timeouts;
 mod unfit;
+mod unnamed_volumes;
 mod used_ranges;
 mod volumes;
 mod watcher;
@@ -210,6 +214,7 @@ impl DockerRuntime {
             events,
             images: Images::new(settings.images),
             volumes: TaskVolumes::default(),
+            gate: Default::default(),
             starts: Semaphore::new(STARTS_MAX),
             tasks: Mutex::default(),
             preparing: Mutex::default(),

@@ -142,8 +142,28 @@ impl Paused {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        let pause = |container: &String| Self::new(socket, notes, container).transpose();
-        containers.iter().filter_map(pause).collect()
+        std::thread::scope(|scope| {
+            let pausing = Vec::from_iter(
+                containers
+                    .iter()
+                    .map(|one| scope.spawn(|| Self::new(socket, notes, one))),
+            );
+            let results = pausing.into_iter().map(|thread| {
+                thread
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            });
+            results.filter_map(Result::transpose).collect()
+        })
+    }
+
+    /// Resumes containers at the same time. This blocks.
+    pub fn end_all(paused: Vec<Self>) {
+        std::thread::scope(|scope| {
+            for one in paused {
+                scope.spawn(|| drop(one));
+            }
+        });
     }
 
     fn new(socket: &Path, notes: &Path, container: &str) -> io::Result<Option<Self>> {

@@ -34,6 +34,8 @@ struct WantedVolume {
     /// Its name on the engine.
     name: String,
     labels: HashMap<String, String>,
+    /// Its path in the container.
+    target: String,
     usage: Usage,
     is_written: bool,
 }
@@ -75,6 +77,7 @@ fn wanted_volumes(spec: &ServiceSpec, made: &Container) -> Vec<WantedVolume> {
         let label = is_own.then(|| (SERVICE_LABEL.to_owned(), spec.name.clone()));
         Some(WantedVolume {
             source: mount.source.clone(),
+            target: mount.target.clone(),
             name: made.source.clone().unwrap_or_default(),
             labels: labels.into_iter().flatten().chain(label).collect(),
             usage,
@@ -120,14 +123,24 @@ impl Watcher {
                 let volumes = &self.shared.volumes;
                 volumes.add(self.task(), &wanted.name, found.is_none());
             }
-            if found.is_none() {
-                let request = VolumeCreateRequest {
-                    name: Some(wanted.name),
-                    labels: Some(wanted.labels),
-                    ..VolumeCreateRequest::default()
-                };
-                let created = docker.create_volume(request).await;
-                created.map_err(|error| EngineError::of(&error))?;
+            let is_newly_named = wanted.usage == Usage::Data
+                && wanted.labels.contains_key(Mount::ANONYMOUS_LABEL)
+                && !self.launch.volumes.contains(&wanted.source);
+            let request = VolumeCreateRequest {
+                name: Some(wanted.name),
+                labels: Some(wanted.labels),
+                ..VolumeCreateRequest::default()
+            };
+            let volume = match found {
+                Some(found) => found,
+                None => docker
+                    .create_volume(request)
+                    .await
+                    .map_err(|error| EngineError::of(&error))?,
+            };
+            if is_newly_named {
+                self.carry_over(docker, &wanted.target, volume.mountpoint.into())
+                    .await?;
             }
         }
         Ok(())

@@ -62,6 +62,7 @@ pub(super) struct Shared {
     /// The engine's own settings for logs, once they are known.
     pub(super) log_settings: Mutex<Option<bollard::models::HostConfigLogConfig>>,
     pub(super) volumes: TaskVolumes,
+    pub(super) gate: super::gate::Gate,
     pub(super) starts: Semaphore,
     pub(super) tasks: Mutex<BTreeMap<TaskId, Task>>,
     /// The tasks that are being prepared: see `preparing.rs`.

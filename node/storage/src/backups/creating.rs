@@ -17,7 +17,7 @@ use super::{FILE, TAG, images, objects, volumes};
 use crate::{
     Shared, schedule,
     snapshots::{
-        capturing::DRAFT,
+        keeping::DRAFT,
         restic::{Restic, Run},
     },
     wire,
@@ -82,7 +82,12 @@ pub(super) async fn store(
             ..Run::of(["--stdin", "--stdin-filename", FILE, "--tag", &all])
         })
         .await?;
-    note_saved(shared, &contents, id);
+    note_saved(
+        shared,
+        &contents,
+        id,
+        &volumes::on_same_disk(shared, restic.1).await,
+    );
     // If this fails, the drafts stay in the repository. They need little space, and no backup refers to them.
     let _ = forget_drafts(restic, &own).await;
     Ok(Summary {
@@ -103,11 +108,16 @@ async fn add_volumes(
     tag: &str,
     contents: &mut Contents,
 ) {
-    for planned in volumes::parts(view, &mut contents.left_out) {
-        let (stored, mut part) = (
-            volumes::back_up(shared, repository, &planned, tag.to_owned()).await,
-            planned.1,
-        );
+    let mut results = Vec::new();
+    for app in volumes::by_app(view, volumes::parts(view, &mut contents.left_out)) {
+        let storing = shared
+            .meetings
+            .hold(shared.me().to_string(), app.len(), |index, seat| {
+                volumes::back_up(shared, repository, &app[index], tag.to_owned(), seat)
+            });
+        results.extend(storing.await.into_iter().zip(app));
+    }
+    for (stored, (_, mut part, _)) in results {
         match stored {
             Ok(id) => {
                 part.snapshot = id;
@@ -252,8 +262,11 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
     }
 }
 
-fn note_saved(shared: &Shared, contents: &Contents, repository: &str) {
+/// `beside`: the volumes of this machine that the backup does not protect, because it is on their disk.
+fn note_saved(shared: &Shared, contents: &Contents, repository: &str, beside: &[String]) {
+    let me = shared.own_name();
     shared.update_report(|report| {
+        let earlier = report.saved.clone();
         report.saved.retain(|key, _| {
             contents
                 .without_data
@@ -267,11 +280,18 @@ fn note_saved(shared: &Shared, contents: &Contents, repository: &str) {
                     at: contents.taken_at,
                     repository: repository.to_owned(),
                 };
-                report.saved.extend(
-                    part.names()
-                        .iter()
-                        .map(|name| (Saved::key(service, &slot, name), saved.clone())),
-                );
+                for name in part.names() {
+                    let key = Saved::key(service, &slot, &name);
+                    let protecting = match part.node == me && beside.contains(&name) {
+                        true => earlier
+                            .get(&key)
+                            .filter(|other| other.repository != repository),
+                        false => Some(&saved),
+                    };
+                    report
+                        .saved
+                        .extend(protecting.map(|saved| (key, saved.clone())));
+                }
             }
         }
     });

@@ -145,7 +145,8 @@ pub(crate) async fn restore_settings(
     spec: ClusterSpec,
 ) -> Result<(), CopyFailure> {
     let view = shared.view.borrow().clone();
-    if view.spec != ClusterSpec::default() || view.spec == spec {
+    let spec = view.spec.completed_by(&spec);
+    if view.spec == spec {
         return Ok(());
     }
     let version = view.spec_version;

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use shoal_api_types::{contents::Part, protection::Protection, repository::Repository};
+use shoal_api_types::{
+    contents::Part,
+    protection::Protection,
+    repository::{Folder, Location, Repository},
+};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     spec::ServiceSpec,
@@ -14,7 +18,11 @@ use shoal_scheduler::{
 use crate::{
     Shared,
     care::Care,
-    snapshots::{pausing::ReservedVolumes, restic::Restic},
+    snapshots::{
+        meeting::{ATTEMPTS_MAX, Seat},
+        pausing::ReservedVolumes,
+        restic::Restic,
+    },
     wire,
     wire::Request,
 };
@@ -24,12 +32,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// How long a backup waits while a copy reads the same volumes.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
-/// Each task that starts may interrupt a snapshot twice: when it takes its folders, and when it runs.
-const ATTEMPTS_MAX: u32 = 5;
+/// At most so many parts of an app are stored at the same time. restic needs much memory.
+const PARTS_AT_ONCE_MAX: usize = 12;
 
 /// The volumes to which tasks write, in parts that have no volume in common. `left_out` gets the volumes that no backup
 /// can have.
-pub(super) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(NodeId, Part, Care)> {
+pub(crate) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(NodeId, Part, Care)> {
     let mut parts: Vec<(NodeId, Part, Care)> = Vec::new();
     for ((service, slot), node) in Protection::places(view) {
         let Some(spec) = view.services.get(&service).map(|one| &one.spec) else {
@@ -98,6 +106,64 @@ pub(super) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(Node
     parts
 }
 
+/// Sorts parts into those that are stored from one moment: the parts of a stack, except those of its global services.
+pub(super) fn by_app(
+    view: &ClusterView,
+    parts: Vec<(NodeId, Part, Care)>,
+) -> Vec<Vec<(NodeId, Part, Care)>> {
+    let mut apps: Vec<(_, Vec<_>)> = Vec::new();
+    for part in parts {
+        let name = part
+            .1
+            .slots
+            .first()
+            .filter(|(_, slot)| slot.is_some())
+            .map(|(name, _)| name);
+        let service = view
+            .services
+            .values()
+            .find(|one| Some(&one.spec.name) == name);
+        let app = service.and_then(|one| {
+            Some((
+                shoal_scheduler::spec::namespace::of(&one.spec.name),
+                one.spec.stack()?,
+            ))
+        });
+        match apps
+            .iter_mut()
+            .find(|(other, all)| app.is_some() && *other == app && all.len() < PARTS_AT_ONCE_MAX)
+        {
+            Some((_, all)) => all.push(part),
+            None => apps.push((app, vec![part])),
+        }
+    }
+    apps.into_iter().map(|(_, all)| all).collect()
+}
+
+/// The volumes of this machine that would be lost together with a repository.
+pub(crate) async fn on_same_disk(shared: &Shared, repository: &Repository) -> Vec<String> {
+    let (view, mut found) = (shared.view.borrow().clone(), Vec::new());
+    let Location::OnNode {
+        node,
+        folder: Folder::Path(folder),
+    } = &repository.location
+    else {
+        return found;
+    };
+    let mut parts = parts(&view, &mut Vec::new());
+    parts.retain(|(home, ..)| *home == view.this_node && home.to_string() == *node);
+    for name in Vec::from_iter(parts.iter().flat_map(|(_, part, _)| part.names())) {
+        if shared
+            .existing(&name)
+            .await
+            .is_ok_and(|volume| crate::disks::share_a_disk(&volume.contents(), folder))
+        {
+            found.push(name);
+        }
+    }
+    found
+}
+
 fn care_of(spec: &ServiceSpec) -> Care {
     let is_shared = spec.served_volume().is_some();
     Care::of(
@@ -113,12 +179,18 @@ pub(crate) async fn back_up_here(
     volumes: &[String],
     care: &Care,
     tag: String,
+    seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
     let (restic, tags, mut attempts) = (Restic(shared, repository), [tag], 1);
     loop {
-        let subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
+        let mut subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
+        subject.seat.clone_from(&seat);
         match subject.capture(restic, care, &tags).await {
-            Err(failure) if failure.is_interruption && attempts < ATTEMPTS_MAX => attempts += 1,
+            Err(failure)
+                if failure.is_interruption && seat.is_none() && attempts < ATTEMPTS_MAX =>
+            {
+                attempts += 1
+            }
             captured => return captured,
         }
     }
@@ -129,6 +201,7 @@ pub(super) async fn back_up(
     repository: &Repository,
     (node, part, care): &(NodeId, Part, Care),
     tag: String,
+    seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
     let known = shared
         .view
@@ -138,7 +211,9 @@ pub(super) async fn back_up(
         .map(|one| (one.status, one.is_demoted));
     let volumes = part.names();
     match known {
-        _ if *node == shared.me() => back_up_here(shared, repository, &volumes, care, tag).await,
+        _ if *node == shared.me() => {
+            back_up_here(shared, repository, &volumes, care, tag, seat).await
+        }
         None | Some((NodeStatus::Down, _)) => {
             Err(CopyFailure::lasting("the machine is down".to_owned()))
         }
@@ -150,6 +225,7 @@ pub(super) async fn back_up(
                 repository: repository.clone(),
                 volumes,
                 care: care.clone(),
+                seat,
                 tag,
             };
             wire::ask(shared, *node, &request).await

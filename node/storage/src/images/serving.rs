@@ -146,6 +146,11 @@ impl ImageServer {
             Request::Find { .. } => {
                 calls::send_json(send, &Ok::<_, ()>(Found::from(image))).await?
             }
+            Request::Describe { .. } if image.layers.is_empty() => {
+                return Err(Refusal::Failed(
+                    "its engine can run the image, but lacks the layers to send".to_owned(),
+                ));
+            }
             Request::Describe { .. } => {
                 let description = self.cache.provide(&engine, &image, &[]).await?;
                 calls::send_json(send, &Ok::<_, ()>(description)).await?;

@@ -1,6 +1,6 @@
 //! Makes a consistent snapshot of volumes to which tasks may be writing.
 //!
-//! If the file system has snapshots, restic reads one. If the volumes have many files, it reads their mirrors. Otherwise,
+//! If the file system has snapshots, restic reads one. If the volumes have mirrors, it reads those. Otherwise,
 //! it first stores a draft while the tasks run. Then the tasks are paused while restic stores what has changed since.
 //! Several repositories get their snapshots at the same time, so the tasks are paused only once.
 
@@ -13,14 +13,16 @@ use tokio::time::timeout;
 
 use super::{
     frozen::Frozen,
+    keeping::{self, DRAFT},
     pausing::{ReservedVolumes, long_pause, restarted},
     raw_links,
     restic::{Restic, Run},
 };
-use crate::{care::Care, files, files::Fingerprint};
-
-/// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
-pub(crate) const DRAFT: &str = "draft";
+use crate::{
+    care::Care,
+    files,
+    files::{Fingerprint, SPARE_BYTES},
+};
 
 /// A repository that gets a snapshot.
 pub(crate) struct Target<'a> {
@@ -86,6 +88,31 @@ impl ReservedVolumes<'_> {
         target.stored
     }
 
+    /// The same for this machine's repository with this name.
+    pub(super) async fn capture_at_home(
+        &self,
+        name: &str,
+        care: &Care,
+        tags: &[String],
+    ) -> Result<String, CopyFailure> {
+        let shared = self.shared;
+        let repository = shared.copies_on(shared.me(), name)?;
+        let (free, needed) = (
+            keeping::kept(shared, name)?.free_bytes,
+            self.fingerprint().await?.bytes.saturating_add(SPARE_BYTES),
+        );
+        if free < needed {
+            let (me, free, needed) = (shared.own_name(), free >> 20, needed.div_ceil(1 << 20));
+            let names =
+                Vec::from_iter(self.volumes.iter().map(|(name, _)| name.as_str())).join(", ");
+            return Err(CopyFailure::lasting(format!(
+                "{me} has {free} MiB free on its disk, but needs {needed} MiB to keep the present data of {names}"
+            )));
+        }
+        Restic(shared, &repository).create().await?;
+        self.capture(Restic(shared, &repository), care, tags).await
+    }
+
     /// Stores snapshots with these tags. Returns a fingerprint of the files from just before them.
     pub(super) async fn capture_all(
         &self,
@@ -94,7 +121,12 @@ impl ReservedVolumes<'_> {
         tags: &[String],
     ) -> Result<Fingerprint, CopyFailure> {
         let captured = self.store_consistently(targets, care, tags).await;
-        match self.are_in_place().await? {
+        // Nothing was paused, so only the files can show that no task has run.
+        let may_be_torn = match &captured {
+            Ok(before) if self.lacks_engine => !before.is_same_as(&self.fingerprint().await?),
+            _ => false,
+        };
+        match !may_be_torn && self.are_in_place().await? {
             true => captured,
             false => discard(targets).await,
         }
@@ -120,13 +152,16 @@ impl ReservedVolumes<'_> {
         let links = links
             .await
             .map_err(|error| self.shared.file_failure(raw_links::LIST, &error))?;
-        let (volumes, mounts) = (self.volumes.clone(), self.shared.data_dir.join("frozen"));
-        let frozen = tokio::task::spawn_blocking(move || {
-            before
-                .is_on_one_device
-                .then(|| Frozen::take(&volumes, &mounts))
-        });
-        let frozen = frozen.await.ok().flatten().flatten();
+        let mut frozen = self.frozen(&before).await;
+        if frozen.is_some() && self.seat.is_some() && !care.pause_max.is_zero() {
+            let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
+            frozen = Some(
+                self.while_paused(self.frozen(&before))
+                    .await?
+                    .flatten()
+                    .ok_or_else(restarted)?,
+            );
+        }
         let still = match &frozen {
             Some(frozen) => Some(frozen.volumes.clone()),
             None => self.mirrored(&before, care.pause_max).await?,
@@ -160,6 +195,15 @@ impl ReservedVolumes<'_> {
         store(targets, &limited, Duration::MAX).await;
         let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
         Ok(before)
+    }
+
+    /// A snapshot of the file system, if it can make one.
+    async fn frozen(&self, files: &Fingerprint) -> Option<Frozen> {
+        let (volumes, mounts) = (self.volumes.clone(), self.shared.data_dir.join("frozen"));
+        let taking = files
+            .is_on_one_device
+            .then(|| tokio::task::spawn_blocking(move || Frozen::take(&volumes, &mounts)));
+        taking?.await.ok()?
     }
 
     async fn store_with_pause(

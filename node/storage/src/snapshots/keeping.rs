@@ -4,16 +4,20 @@ use std::{collections::BTreeSet, fs, time::Duration};
 
 use serde::{Deserialize, Serialize};
 pub(crate) use shoal_api_types::jobs::FoundSnapshot;
-use shoal_api_types::repository::Folder;
+use shoal_api_types::{
+    jobs::{ListedSnapshot, Purpose, UNDO_STEPS},
+    repository::Folder,
+};
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{
-    capturing::DRAFT,
     raw_links,
     restic::{Listed, Restic},
 };
-use crate::{Shared, files, repository, repository::ASIDE, reservation::Reservation};
+use crate::{Shared, files, locked, repository, repository::ASIDE, reservation::Reservation};
 
+/// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
+pub(crate) const DRAFT: &str = "draft";
 /// Keep the `NEWEST` latest snapshots, and one per day for `DAYS` days.
 const NEWEST: usize = 3;
 const DAYS: usize = 7;
@@ -73,9 +77,20 @@ pub(crate) fn names(shared: &Shared) -> Vec<String> {
 
 /// The names of all repositories, or of those of one service, each with the name of its slot.
 pub(super) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String, String)> {
+    let id = shared
+        .view
+        .borrow()
+        .services
+        .values()
+        .find(|one| Some(one.spec.name.as_str()) == service)
+        .map(|one| one.id);
+    let mut with_others = shared.overview.borrow().clone();
+    with_others.retain(|other| Some(*other) == id);
     let found = names(shared).into_iter().filter_map(|name| {
         let slot = name.rsplit('/').next()?.trim_end_matches(ASIDE).to_owned();
-        (service.is_none() || slot.rsplit_once('.').map(|parts| parts.0) == service)
+        (service.is_none()
+            || with_others.copied.iter().any(|one| one.name == slot)
+            || slot.rsplit_once('.').map(|parts| parts.0) == service)
             .then_some((name, slot))
     });
     found.collect()
@@ -85,7 +100,7 @@ pub(super) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String,
 pub(crate) async fn list(
     shared: &Shared,
     service: Option<&str>,
-) -> (Vec<FoundSnapshot>, Vec<String>) {
+) -> (Vec<ListedSnapshot>, Vec<String>) {
     let (mut found, mut warnings) = (Vec::new(), Vec::new());
     for (name, slot) in of_service(shared, service) {
         let listed = async {
@@ -102,22 +117,39 @@ pub(crate) async fn list(
             Vec::new()
         });
         found.extend(listed.into_iter().filter(|one| !is_draft(one)).map(|one| {
-            FoundSnapshot {
-                name: format!("{name}/{}", one.short_id),
-                slot: slot.clone(),
-                volumes: one
-                    .paths
-                    .iter()
-                    .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()))
-                    .filter(|name| name != raw_links::LIST)
-                    .collect(),
-                taken_at: one.time,
-                is_set_aside: name.ends_with(ASIDE),
-                is_damaged: shared.is_damaged(&name),
+            ListedSnapshot {
+                purpose: purpose_of(&one),
+                found: FoundSnapshot {
+                    name: format!("{name}/{}", one.short_id),
+                    slot: slot.clone(),
+                    volumes: one
+                        .paths
+                        .iter()
+                        .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()))
+                        .filter(|name| name != raw_links::LIST)
+                        .collect(),
+                    taken_at: one.time,
+                    is_set_aside: name.ends_with(ASIDE),
+                    is_damaged: shared.is_damaged(&name),
+                },
             }
         }));
     }
     (found, warnings)
+}
+
+pub(super) fn tag_of(purpose: Purpose) -> String {
+    match purpose {
+        Purpose::Update => "before-update",
+        _ => "manual",
+    }
+    .to_owned()
+}
+
+fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
+    [Purpose::Manual, Purpose::Update]
+        .into_iter()
+        .find(|purpose| snapshot.tags.contains(&tag_of(*purpose)))
 }
 
 fn is_draft(snapshot: &Listed) -> bool {
@@ -129,11 +161,15 @@ fn is_draft(snapshot: &Listed) -> bool {
 fn outdated(listed: &[Listed], needed: &[String]) -> Vec<String> {
     let (mut days, mut newest) = (BTreeSet::new(), 0..NEWEST);
     let mut beginnings = BTreeSet::new();
+    // An update that was undone, or has failed, leaves a snapshot too.
+    let mut updates = 0..UNDO_STEPS * 2;
     let outdated = listed.iter().rev().filter(|one| {
         let is_kept = !is_draft(one) && {
             let is_last_of_day = days.len() < DAYS && days.insert(one.time.get(..10));
             let is_last_of_data = beginnings.len() < BEGINNINGS && beginnings.insert(one.tag(DATA));
-            newest.next().is_some() || is_last_of_day || is_last_of_data
+            let is_requested = purpose_of(one)
+                .is_some_and(|purpose| purpose == Purpose::Manual || updates.next().is_some());
+            newest.next().is_some() || is_requested || is_last_of_day || is_last_of_data
         };
         !is_kept && !needed.contains(&one.short_id)
     });
@@ -147,9 +183,15 @@ pub(crate) async fn tidy(
     needed: &[String],
     is_full: bool,
 ) -> Result<(), CopyFailure> {
+    // Snapshots that must stay would otherwise cause this work after each copy.
+    let limit = locked(&shared.lasting)
+        .get(name)
+        .map_or(PRUNE_ABOVE, |count| {
+            PRUNE_ABOVE.max(count + PRUNE_ABOVE / 2)
+        });
     if name.ends_with(ASIDE)
         || shared.is_damaged(name)
-        || (kept(shared, name)?.ids.len() <= PRUNE_ABOVE && !is_full)
+        || (kept(shared, name)?.ids.len() <= limit && !is_full)
     {
         return Ok(());
     }
@@ -157,7 +199,10 @@ pub(crate) async fn tidy(
     let restic = Restic(shared, &repository);
     // During a check, this waits for a later round.
     let _alone = Reservation::of(shared, &[name.to_owned()], Duration::ZERO).await?;
-    match outdated(&restic.list().await?, needed).as_slice() {
+    let listed = restic.list().await?;
+    let ids = outdated(&listed, needed);
+    locked(&shared.lasting).insert(name.to_owned(), listed.len() - ids.len());
+    match ids.as_slice() {
         [] => Ok(()),
         ids => restic.forget(ids).await,
     }

@@ -19,6 +19,9 @@ use crate::{files::Fingerprint, locked};
 /// After a mirror has failed twice in a row, its volumes do without one for this long.
 const MIRROR_AGAIN_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
+/// Larger volumes get a mirror only if they have many files. It would save a second of each pause, and cost much space.
+const PREFERRED_BYTES_MAX: u64 = 10 << 30;
+
 /// The mirrors of the volumes in one snapshot.
 #[derive(Clone, Default)]
 pub(crate) struct Mirrors {
@@ -49,13 +52,26 @@ impl ReservedVolumes<'_> {
             && known
                 .failed_at
                 .is_some_and(|at| at.elapsed() < MIRROR_AGAIN_AFTER);
-        if now.entries < mirror::ENTRIES_MIN
-            || !now.is_on_one_device
-            || limit.is_zero()
-            || is_resting
-        {
+        let is_useful = match limit.is_zero() {
+            // If a last copy read the volumes in place of their mirrors, all files would look new to restic.
+            true => {
+                known.bytes.is_some()
+                    && self.writers().await?.is_empty()
+                    && crate::disks::defect_at(&shared.data_dir).is_none()
+            }
+            false => {
+                now.entries >= mirror::ENTRIES_MIN
+                    || (self.prefers_mirror && now.bytes <= PREFERRED_BYTES_MAX)
+            }
+        };
+        if !is_useful || !now.is_on_one_device || is_resting {
             return Ok(None);
         }
+        let limit = if limit.is_zero() {
+            Duration::MAX
+        } else {
+            limit
+        };
         let mut missing = (now.bytes, now.entries);
         if folders.iter().all(|folder| folder.exists()) {
             missing = (

@@ -6,15 +6,19 @@
 
 pub(super) mod capturing;
 pub(super) mod checking;
+mod extracting;
 mod forwarding;
 mod frozen;
 pub(super) mod keeping;
 pub(crate) mod keys;
+pub(super) mod meeting;
 pub(super) mod mirror;
 pub(super) mod mirroring;
+pub(super) mod origin;
 pub(super) mod pausing;
 mod raw_links;
 pub(super) mod repairing;
+pub(super) mod requested;
 mod rest;
 pub(super) mod restic;
 pub(super) mod restic_errors;
@@ -54,14 +58,15 @@ async fn restore(
     keeper: NodeId,
     snapshot: &str,
 ) -> SnapshotResult {
-    fetch_copy(shared, keeper, snapshot, &job.volumes).await?;
-    restoring::place(
-        shared,
-        &job.slot,
-        repository::split(snapshot)?.1,
-        &job.volumes,
-    )
-    .await
+    let (name, id) = repository::split(snapshot)?;
+    let repository = shared.copies_on(keeper, name)?;
+    let _needed = restoring::Needed::by_peer(shared, &job.volumes);
+    let (fetched, origin) = tokio::join!(
+        fetch_copy(shared, keeper, snapshot, &job.volumes),
+        origin::of_snapshot(restic::Restic(shared, &repository), id)
+    );
+    fetched?;
+    restoring::place(shared, &job.slot, (id, origin), &job.volumes).await
 }
 
 /// Tells a keeper if a failure shows that its repository is damaged.

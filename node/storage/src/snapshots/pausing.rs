@@ -4,14 +4,15 @@ use std::{
     collections::BTreeSet,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
 };
 
 use shoal_runtime::docker::Paused;
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
+use super::meeting::{Seat, Stage};
 use crate::{Shared, files, files::Fingerprint, locked, reservation::Reservation};
 
 /// The beginning of the reason if a snapshot does not end within the pause.
@@ -47,6 +48,14 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(super) shared: &'a Shared,
     /// Each volume's name, and the folder with its files.
     pub(super) volumes: Vec<(String, PathBuf)>,
+    /// Set if other snapshots must be from the same moment.
+    pub(crate) seat: Option<Seat>,
+    /// Whether short pauses are worth the space of a mirror.
+    pub(super) prefers_mirror: bool,
+    /// Whether the engine did not answer, so that no task can be paused.
+    pub(super) lacks_engine: bool,
+    /// For how long tasks were paused so far.
+    pub(super) paused_for: Mutex<Duration>,
     _reservation: Reservation<'a>,
 }
 
@@ -65,6 +74,10 @@ impl<'a> ReservedVolumes<'a> {
         Ok(Self {
             shared,
             volumes,
+            seat: None,
+            prefers_mirror: false,
+            lacks_engine: !shared.has_engine(),
+            paused_for: Mutex::default(),
             _reservation,
         })
     }
@@ -108,7 +121,7 @@ impl<'a> ReservedVolumes<'a> {
     /// The containers of the tasks that write to the volumes.
     pub(super) async fn writers(&self) -> Result<BTreeSet<String>, CopyFailure> {
         let mut writers = BTreeSet::new();
-        for (name, _) in &self.volumes {
+        for (name, _) in self.volumes.iter().filter(|_| !self.lacks_engine) {
             let users = self.shared.engine.users_of(name).await;
             let users = users
                 .map_err(|refusal| self.shared.engine_failure(refusal))?
@@ -167,15 +180,29 @@ impl<'a> ReservedVolumes<'a> {
         })
     }
 
+    async fn meet(&self, stage: Stage) -> Result<(), CopyFailure> {
+        match &self.seat {
+            Some(seat) => seat.reach(self.shared, stage).await,
+            None => Ok(()),
+        }
+    }
+
     /// Does some work while the tasks are paused. `None`: another task has started meanwhile.
     pub(super) async fn while_paused<T>(
         &self,
         work: impl Future<Output = T>,
     ) -> Result<Option<T>, CopyFailure> {
+        self.meet(Stage::Ready).await?;
         let writers = self.writers().await?;
+        let _commands_wait = self.shared.engine.begin_pause(&writers).await;
+        let began = Instant::now();
         let paused = self.pause(writers.clone()).await?;
+        self.meet(Stage::Paused).await?;
         let done = work.await;
-        let _ = tokio::task::spawn_blocking(move || drop(paused)).await;
+        let _ = tokio::task::spawn_blocking(move || Paused::end_all(paused)).await;
+        if !writers.is_empty() {
+            *locked(&self.paused_for) += began.elapsed();
+        }
         Ok(self.writers().await?.is_subset(&writers).then_some(done))
     }
 }

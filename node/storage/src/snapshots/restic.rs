@@ -32,7 +32,8 @@ use crate::{Shared, repository::ID_LENGTH};
 const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 19 restic "$@""#;
 /// First mounts each volume below the folder `$0`, under its name. The mounts follow no symbolic link. Otherwise, a
 /// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
-const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"
+/// Temporary files are in memory, because the disk may be full.
+const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"; export TMPDIR="$0"
 while [ "$1" != -- ]; do at=./$1; mkdir "$at"; if [ -f "$2" ]; then at=$at/$SINGLE_FILE; : >"$at"; fi
 mount --no-mtab --bind -o ro,nodev,nosymfollow "$2" "$at"; shift 2; done; shift; set +e"#;
 /// If a connection breaks, the files that restic was sending are lost. By default, it sends five of 16 MiB at a time. So
@@ -51,6 +52,8 @@ pub(crate) struct Run<'a> {
     /// The volumes that restic sees in its current folder, each with its name and the folder with its files.
     pub(crate) volumes: &'a [(String, PathBuf)],
     pub(crate) input: &'a [u8],
+    /// Gets the output while it arrives, in place of the caller.
+    pub(crate) output: Option<&'a tokio::sync::mpsc::Sender<Result<Vec<u8>, CopyFailure>>>,
     /// Whether tasks may remove files while restic reads them.
     pub(crate) has_writers: bool,
 }
@@ -228,9 +231,14 @@ impl Restic<'_> {
                 )
                 .arg("--");
         }
+        let can_write = crate::disks::defect_at(&self.0.data_dir).is_none();
         command
             .args(&run.arguments)
-            .arg("--cleanup-cache")
+            .arg(if can_write {
+                "--cleanup-cache"
+            } else {
+                "--no-cache"
+            })
             .envs(&self.1.variables);
         command
             .env("RESTIC_REPOSITORY", address)
@@ -256,13 +264,25 @@ impl Restic<'_> {
             .take()
             .zip(child.stdout.take())
             .zip(child.stderr.take());
-        let ((mut input, output), errors) = pipes.ok_or_else(unreadable)?;
+        let ((mut input, mut output), errors) = pipes.ok_or_else(unreadable)?;
         let writing = async move {
             // If restic ends early, its errors say why.
             let _ = input.write_all(run.input).await;
             Ok(())
         };
         let reading = async {
+            while let Some(pieces) = run.output {
+                let mut piece = Vec::with_capacity(64 << 10);
+                if output
+                    .read_buf(&mut piece)
+                    .await
+                    .map_err(|_| unreadable())?
+                    == 0
+                {
+                    break;
+                }
+                pieces.send(Ok(piece)).await.map_err(|_| unreadable())?;
+            }
             let (mut bytes, mut limited) = (Vec::new(), output.take(OUTPUT_BYTES_MAX));
             limited
                 .read_to_end(&mut bytes)

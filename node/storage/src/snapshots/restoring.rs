@@ -4,12 +4,15 @@
 
 use std::{collections::HashMap, fs, io, path::Path, time::Duration};
 
-use shoal_api_types::repository::Repository;
+use shoal_api_types::{
+    jobs::{PARTIAL_ENDING, partial_name},
+    repository::Repository,
+};
 use shoal_runtime::docker::{CopyMark, LocalVolume};
 use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
 
 use super::{
-    keeping,
+    keeping, origin,
     pausing::ReservedVolumes,
     raw_links,
     restic::{Restic, Run},
@@ -26,6 +29,49 @@ const COPIED: &str = "shoal-copied";
 /// How long a restore waits for other work with the same volumes.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
+/// How long a complete partial copy waits for a user's restore, which may be fetching further volumes.
+const FETCHED_KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
+
+/// When this is dropped, a partial copy that is still there counts as abandoned.
+pub(super) struct Needed<'a>(&'a Shared, String);
+
+impl<'a> Needed<'a> {
+    pub(super) fn by_peer(shared: &'a Shared, volumes: &[SavedVolume]) -> Self {
+        Self(shared, partial_name(volumes))
+    }
+}
+
+impl Drop for Needed<'_> {
+    fn drop(&mut self) {
+        if let Some(partial) = self.0.expected_volume(&self.1) {
+            // This fails after a restore that has ended well.
+            let _ = fs::remove_file(partial.data.join(FETCHED));
+        }
+    }
+}
+
+/// Removes the partial copies of restores that were interrupted.
+pub(crate) async fn remove_abandoned(shared: &Shared) {
+    let all = shared
+        .engine
+        .volumes(Some(("label", PARTIAL_LABEL)))
+        .await
+        .unwrap_or_default();
+    for partial in all.iter().filter(|one| one.name.ends_with(PARTIAL_ENDING)) {
+        let Ok(_alone) =
+            Reservation::of(shared, std::slice::from_ref(&partial.name), Duration::ZERO).await
+        else {
+            continue;
+        };
+        let fetched_at =
+            fs::metadata(partial.data.join(FETCHED)).and_then(|found| found.modified());
+        if !fetched_at.is_ok_and(|at| at.elapsed().unwrap_or_default() < FETCHED_KEPT_FOR) {
+            // If this fails, the next call tries again.
+            let _ = shared.engine.remove_volume(&partial.name).await;
+        }
+    }
+}
+
 /// Notes that a volume has the data of a slot with copies. If Shoal has not created the volume, no label says so.
 pub(super) fn note_copied(data: &Path) {
     let note = data.with_file_name(COPIED);
@@ -33,12 +79,6 @@ pub(super) fn note_copied(data: &Path) {
         // If the disk is full, the next snapshot tries again.
         let _ = fs::write(note, "");
     }
-}
-
-/// The name of the volume in which a restore collects the files of all its volumes.
-fn partial_name(volumes: &[SavedVolume]) -> String {
-    let first = volumes.first().map_or("", |one| one.volume.name.as_str());
-    format!("{first}.restoring")
 }
 
 fn mark_of(saved: &SavedVolume) -> CopyMark {
@@ -137,11 +177,11 @@ pub(crate) async fn fetch(
 }
 
 /// Gives the volumes that were fetched from the snapshot with this id their real names. Returns the snapshot with the data
-/// that they replace, if there is any.
+/// that they replace, if there is any. `origin`: see `origin.rs`.
 pub(crate) async fn place(
     shared: &Shared,
     slot: &str,
-    id: &str,
+    (id, origin): (&str, Option<u64>),
     volumes: &[SavedVolume],
 ) -> SnapshotResult {
     let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
@@ -169,6 +209,8 @@ pub(crate) async fn place(
         check_unused(shared, name, true).await?;
     }
     let aside = set_aside(shared, slot, volumes, true).await?;
+    origin::note(shared, slot, origin)
+        .map_err(|error| shared.file_failure(&partial.name, &error))?;
     for saved in volumes {
         let name = &saved.volume.name;
         let real = shared
@@ -233,7 +275,7 @@ pub(super) async fn set_aside(
     volumes: &[SavedVolume],
     will_replace: bool,
 ) -> SnapshotResult {
-    let mut own = Vec::new();
+    let (mut own, mut folders) = (Vec::new(), Vec::new());
     for saved in volumes.iter().filter(|_| shared.engine.mounts().is_some()) {
         let name = &saved.volume.name;
         let found = shared
@@ -241,6 +283,7 @@ pub(super) async fn set_aside(
             .volume(name)
             .await
             .map_err(|refusal| shared.engine_failure(refusal))?;
+        folders.extend(found.as_ref().map(LocalVolume::contents));
         let found = found.filter(|found| {
             will_replace
                 || found.labels.contains_key(SERVICE_LABEL)
@@ -259,35 +302,21 @@ pub(super) async fn set_aside(
     if own.is_empty() {
         return Ok(None);
     }
-    let name = format!("{}/{slot}{ASIDE}", shared.current_key(slot).await?);
-    let repository = shared.copies_on(shared.me(), &name)?;
-    let restic = Restic(shared, &repository);
-    let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();
-    let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
-    let (free, bytes) = (
-        keeping::kept(shared, &name)?.free_bytes,
-        subject.fingerprint().await?.bytes,
-    );
-    if free < bytes.saturating_add(SPARE_BYTES) {
-        let (me, free, needed) = (
-            shared.own_name(),
-            free >> 20,
-            (bytes + SPARE_BYTES).div_ceil(1 << 20),
-        );
-        return Err(CopyFailure::lasting(format!(
-            "{me} has {free} MiB free on its disk, but needs {needed} MiB to keep the present data of {}",
-            names.join(", ")
-        )));
+    let mut aside = None;
+    if will_replace || !origin::is_continued(shared, slot, folders).await {
+        let name = format!("{}/{slot}{ASIDE}", shared.current_key(slot).await?);
+        let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();
+        let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+        let id = subject
+            .capture_at_home(&name, &Care::of(None, Duration::ZERO), &[])
+            .await?;
+        aside = Some(format!("{name}/{id}"));
     }
-    restic.create().await?;
-    let id = subject
-        .capture(restic, &Care::of(None, Default::default()), &[])
-        .await?;
     for (found, mark) in own {
         mark.put(&found.data)
             .map_err(|error| shared.file_failure(&found.name, &error))?;
     }
-    Ok(Some(format!("{name}/{id}")))
+    Ok(aside)
 }
 
 /// The last snapshot on this machine with data of a slot that a restore has replaced.

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use shoal_api_types::repository::Repository;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    recovery::Finding,
     spec::Copies,
     volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
 };
@@ -13,8 +14,9 @@ use shoal_scheduler::{
 use super::{
     capturing::Target,
     keeping::{self, Kept},
-    note_damage,
+    note_damage, origin,
     pausing::{LONG_PAUSE, ReservedVolumes},
+    requested::Waiting,
     restic::{Restic, Run},
     restoring,
 };
@@ -28,6 +30,13 @@ use crate::{
 
 /// How long a copy waits while a backup reads the same volumes.
 const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// While new data gets more files, its first copy waits for at most this time.
+const SETUP_WAIT_MAX: Duration = Duration::from_secs(30);
+/// Data counts as new for this long.
+const NEW_FOR: Duration = Duration::from_secs(120);
+/// After this time, the fingerprint of files that no longer change is certain.
+const SETTLE: Duration = Duration::from_secs(3);
 
 /// A snapshot that has paused its tasks for as long as it may, and has failed. The next one would probably do the same.
 /// So there is none for a while, unless a user allows a longer pause.
@@ -62,15 +71,30 @@ pub(super) async fn take(
 ) -> Vec<SnapshotResult> {
     let slot = &jobs[0].slot;
     let last = locked(&shared.long_pauses).get(slot).cloned();
-    let last = last.filter(|last| last.pause_max == settings.pause_max);
+    let request = locked(&shared.requests)
+        .remove(slot)
+        .filter(|one| !one.reply.is_closed());
+    let last = last.filter(|last| last.pause_max == settings.pause_max && request.is_none());
     if let Some(last) = last.as_ref().filter(|last| last.at.elapsed() < last.wait) {
         return vec![Err(last.failure.clone()); jobs.len()];
     }
-    let _permit = shared.snapshots.acquire().await;
-    let results = take_now(shared, jobs, settings)
+    // The parts of a user's snapshot wait for each other.
+    let _permit = match request {
+        Some(_) => None,
+        None => Some(shared.snapshots.acquire().await),
+    };
+    let results = take_now(shared, jobs, settings, request.as_ref())
         .await
         .unwrap_or_else(|failure| vec![Err(failure); jobs.len()]);
     let mut failures = results.iter().filter_map(|result| result.as_ref().err());
+    if let Some(request) = request {
+        // The user may have gone.
+        let _ = request.reply.send(results.clone());
+    }
+    if failures.clone().any(may_be_of_disk) {
+        let names = jobs[0].volumes.iter().map(|one| one.volume.name.clone());
+        crate::watching::look_for_bad_files(shared, names.collect()).await;
+    }
     if let Some(failure) = failures.find(|failure| failure.reason.starts_with(LONG_PAUSE)) {
         let wait = last.map_or(LongPause::WAIT_MIN, |last| {
             (last.wait * 2).min(LongPause::WAIT_MAX)
@@ -88,15 +112,26 @@ pub(super) async fn take(
     results
 }
 
-async fn take_now(
-    shared: &Shared,
-    jobs: &[SnapshotJob],
-    settings: &Copies,
-) -> Result<Vec<SnapshotResult>, CopyFailure> {
-    let (job, mut names) = (&jobs[0], Vec::new());
-    let name = format!("{}/{}", shared.current_key(&job.slot).await?, job.slot);
+/// restic and rsync report errors only as text.
+fn may_be_of_disk(failure: &CopyFailure) -> bool {
+    let reason = failure.reason.to_lowercase();
+    [
+        "input/output error",
+        "structure needs cleaning",
+        "bad message",
+    ]
+    .iter()
+    .any(|words| reason.contains(words))
+}
+
+/// Reserves the volumes of a job.
+async fn reserve<'a>(
+    shared: &'a Shared,
+    job: &SnapshotJob,
+) -> Result<ReservedVolumes<'a>, CopyFailure> {
+    let mut names = Vec::new();
     for one in &job.volumes {
-        match shared.engine.volume(&one.volume.name).await {
+        match shared.volume(&one.volume.name).await {
             Ok(None) if one.is_former => continue,
             Ok(Some(found)) if one.is_former && !found.contents().exists() => continue,
             Ok(Some(found)) => restoring::note_copied(&found.data),
@@ -104,8 +139,59 @@ async fn take_now(
         }
         names.push(one.volume.name.clone());
     }
-    let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
-    let now = subject.fingerprint().await?;
+    let mut subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+    let (service, _) = job.slot.rsplit_once('.').unwrap_or_default();
+    subject.prefers_mirror = shared
+        .view
+        .borrow()
+        .services
+        .values()
+        .any(|one| one.spec.name == service && one.spec.pause_percent().is_some());
+    Ok(subject)
+}
+
+/// The fingerprint of the files, once a set-up that no health check tells of seems over, and stopped tasks are still.
+async fn settled(
+    subject: &ReservedVolumes<'_>,
+    job: &SnapshotJob,
+    is_requested: bool,
+) -> Result<Fingerprint, CopyFailure> {
+    let is_new = |one: &shoal_scheduler::volume::SavedVolume| {
+        shoal_host::wall_time::now().abs_diff(Duration::from_millis(one.volume.first_used_at))
+            < NEW_FOR
+    };
+    let is_first = !is_requested
+        && matches!(job.work, SnapshotWork::Take { previous: None, .. })
+        && job.volumes.iter().all(is_new);
+    let (began, mut now) = (Instant::now(), subject.fingerprint().await?);
+    let mut waits = is_first || subject.writers().await?.is_empty();
+    while waits && now.hash.is_none() {
+        tokio::time::sleep(SETTLE).await;
+        let before = std::mem::replace(&mut now, subject.fingerprint().await?);
+        waits = is_first && now.entries != before.entries && began.elapsed() < SETUP_WAIT_MAX;
+    }
+    match subject.lacks_engine && now.hash.is_none() {
+        true => Err(CopyFailure::interruption(
+            "files are changing, and the container engine does not answer".to_owned(),
+        )),
+        false => Ok(now),
+    }
+}
+
+async fn take_now(
+    shared: &Shared,
+    jobs: &[SnapshotJob],
+    settings: &Copies,
+    request: Option<&Waiting>,
+) -> Result<Vec<SnapshotResult>, CopyFailure> {
+    let job = &jobs[0];
+    let name = format!("{}/{}", shared.current_key(&job.slot).await?, job.slot);
+    let mut subject = reserve(shared, job).await?;
+    if let Some(request) = request {
+        subject.seat.clone_from(&request.seat);
+        locked(&shared.stored).retain(|(slot, _), _| *slot != job.slot);
+    }
+    let now = settled(&subject, job, request.is_some()).await?;
     let keepers = join_all(jobs.iter().map(|job| get_ready(shared, &name, job, &now))).await;
     shared.update_report(|report| {
         report.unchanged.remove(&name);
@@ -134,12 +220,15 @@ async fn take_now(
         Target::new(Restic(shared, &keeper.repository), keeper.kept.is_damaged)
     }));
     let data = job.volumes.iter().map(|one| one.volume.first_used_at).min();
-    let (care, tag) = (
-        Care::of(Some(settings.clone()), Duration::ZERO),
-        format!("{}={}", keeping::DATA, data.unwrap_or(0)),
-    );
-    let captured = subject.capture_all(&mut targets, &care, &[tag]).await;
+    let mut tags = vec![format!("{}={}", keeping::DATA, data.unwrap_or(0))];
+    tags.extend(origin::tag(&now));
+    tags.extend(request.map(|one| keeping::tag_of(one.purpose)));
+    let care = Care::of(Some(settings.clone()), Duration::ZERO);
+    let captured = subject.capture_all(&mut targets, &care, &tags).await;
+    let pause = *locked(&subject.paused_for);
     drop(subject);
+    tracing::debug!(slot = %job.slot, ?pause, "tasks were paused for a copy");
+    shared.tell(Finding::Paused(job.slot.clone(), pause)).await;
     for ((index, keeper), target) in waiting.into_iter().zip(targets) {
         let stored = captured
             .clone()

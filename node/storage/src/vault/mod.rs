@@ -160,6 +160,23 @@ impl Vault {
         value.ok_or_else(|| VaultError::Damaged(name.to_owned()))
     }
 
+    /// Encrypts a value that only this node opens, and that belongs to no secret.
+    pub fn lock(&self, value: &[u8]) -> Result<Vec<u8>, VaultError> {
+        let key = DataKey::random()?;
+        let sealed = seal::seal(FileId(0), &key, &self.secret.public())?.unwrap_or_default();
+        Ok(shoal_membership::codec::encode(&(
+            sealed,
+            key.encrypt(FileId(0), value)?,
+        )))
+    }
+
+    /// Opens the result of [`Self::lock`]. `None`: it is damaged, or is another node's.
+    pub fn unlock(&self, locked: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        let (sealed, contents): (Vec<u8>, Vec<u8>) =
+            shoal_membership::codec::decode(locked).ok()?;
+        self.open_secret(FileId(0), "", &sealed, &contents).ok()
+    }
+
     /// Seals a secret's key to more nodes. `own` is that key as it was sealed to this node. None if this node can't
     /// open it or can't seal it again.
     pub fn seal_more(

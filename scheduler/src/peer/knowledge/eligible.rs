@@ -25,6 +25,34 @@ impl Knowledge {
         status != NodeStatus::Down && phase != Phase::Leaving
     }
 
+    /// What is wrong with a node's container engine or disk, for users.
+    pub(crate) fn sickness_of(&self, node: &NodeId) -> Option<String> {
+        let reported =
+            Some(self.nodes.data_of(&self.clock, node).sickness).filter(|words| !words.is_empty());
+        let member = self.desired.catalog.member(node);
+        reported.or_else(|| member?.facts.engine_sickness())
+    }
+
+    /// Since when this node has been in contact with most voters, without a break (monotonic). `None`: it is not now.
+    pub(crate) fn majority_since(&self, is_of_zone: bool) -> Option<Duration> {
+        let voters = self.leased.voters_of(is_of_zone)?;
+        let presence = &self.nodes.presence;
+        let met_at = |voter: &VoterId| match voter.node == self.me() {
+            true => Some(
+                self.life
+                    .boot_ends
+                    .saturating_sub(self.config.timing.boot_grace),
+            ),
+            false => presence
+                .changed_at(&voter.node)
+                .filter(|_| presence.is_alive(&voter.node)),
+        };
+        let times = voters.all().into_iter().filter_map(|voter| met_at(&voter));
+        times
+            .filter(|time| voters.has_majority(|voter| met_at(voter).is_some_and(|at| at <= *time)))
+            .min()
+    }
+
     /// The name of a node as a voter for leases, as the node last reported it. `None`: it can't vote, or this node has
     /// not heard from it.
     pub(crate) fn voter_id(&self, node: &NodeId) -> Option<VoterId> {

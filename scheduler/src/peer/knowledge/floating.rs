@@ -62,6 +62,8 @@ impl Knowledge {
         let phase = nodes.phase_of(&self.clock, &node);
         let fitness = if phase == Phase::Leaving || node == self.me() && self.life.is_leaving() {
             Fitness::Leaving
+        } else if self.sickness_of(&node).is_some() {
+            Fitness::Sick
         } else if self
             .desired
             .catalog

@@ -101,17 +101,19 @@ pub(crate) fn lease_of(spec: &ServiceSpec, slot: Slot) -> Option<ServiceId> {
 }
 
 impl Leased {
+    /// The voters of this node's zone, or those of the cluster.
+    pub(crate) const fn voters_of(&self, is_of_zone: bool) -> Option<&Voters> {
+        if is_of_zone {
+            self.zone_voters.as_ref()
+        } else {
+            self.voters.as_ref()
+        }
+    }
     /// The lease with this key, if it lasts long enough for a task. `now` is the time since boot.
     pub(crate) fn lasting(&self, key: &ServiceId, now: Duration) -> Option<Hold> {
         // While the length of leases changes, this lease may have the old or the new one. Only the fence guarantees
         // that the task ends in time.
-        let length = if is_zoned(*key) {
-            &self.zone_voters
-        } else {
-            &self.voters
-        }
-        .as_ref()
-        .map(Voters::shortest);
+        let length = self.voters_of(is_zoned(*key)).map(Voters::shortest);
         let length = length.unwrap_or_default();
         let least = now.saturating_add(length / SPARE);
         let hold = self.held.get(key).copied();

@@ -74,13 +74,14 @@ fn begin_stopping(life: &mut Life, out: &mut Outbox, evicting: &mut Evicting, st
     out.publisher.status_changed();
 }
 
-/// Stops the node when the last messages are sent. These are sent when all tasks have ended and the others can vote
-/// on leases without this node, or after a time limit.
+/// Stops the node when the last messages are sent. These are sent when all tasks have ended, their data is copied,
+/// and the others can vote on leases without this node, or after a time limit.
 pub(crate) fn poll_stopping(known: &mut Knowledge, out: &mut Outbox) {
     let now = known.clock.now.monotonic;
     leave_at_once_if_nobody_stays(known);
     let has_tasks = known.tasks.own.live().next().is_some();
-    let hands_over = known.life.is_leaving() && known.hands_address_over();
+    let hands_over =
+        known.life.is_leaving() && (known.life.owes_last_copy || known.hands_address_over());
     let must_stay = has_tasks || hands_over || known.leased.must_stay;
     let Some(stopping) = &mut known.life.stopping else {
         return;

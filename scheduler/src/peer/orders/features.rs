@@ -3,6 +3,13 @@
 use crate::{order::OrderError, peer::knowledge::Desired, spec::ServiceSpec};
 
 pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderError> {
+    if let Some(setting) = spec.recovery_setting() {
+        return require(
+            desired,
+            ServiceSpec::RECOVERY_LEVEL,
+            &format!("the setting `{setting}`"),
+        );
+    }
     let (level, what) = match spec.label_of_level_one() {
         _ if spec.has_extras() => (ServiceSpec::EXTRAS_LEVEL, "a setting of this service"),
         _ if spec.labels.contains_key(ServiceSpec::KEEP_LABEL) => {

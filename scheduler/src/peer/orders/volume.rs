@@ -10,12 +10,13 @@ pub(super) mod renaming;
 pub(super) mod sharing;
 pub(super) mod unrestorable;
 
+pub(in crate::peer) mod assessment;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use sharing::shared_by_replicas;
 use shoal_membership::NodeId;
 
 use super::draft::Draft;
-use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     order::{Order, OrderError},
     payload::{VolumeHome, json},
@@ -23,7 +24,10 @@ use crate::{
         Knowledge, Outbox,
         knowledge::{
             Desired, Placing,
-            desired::catalog::{name_of_slot, slot_of_name},
+            desired::{
+                catalog::{name_of_slot, slot_of_name},
+                zones::is_zoned,
+            },
         },
     },
     reconcile::SlotKey,
@@ -32,8 +36,6 @@ use crate::{
     task::{ServiceId, Slot},
     volume,
 };
-
-pub(super) use sharing::shared_by_replicas;
 
 /// The maximum number of slots of removed services whose homes are kept. Above this, the oldest are forgotten.
 const LEFT_MAX: usize = 1_000;

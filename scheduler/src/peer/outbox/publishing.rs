@@ -9,8 +9,8 @@ use shoal_membership::codec;
 use super::Outbox;
 use crate::{
     observed::{
-        GUESTS_MAX, Guest, MOVES_MAX, MoveReport, PORTS_MAX, Phase, PortTrouble, RECORD_BYTES_MAX,
-        REFUSALS_MAX, Record, Refusal, Status, Topic,
+        DataReport, GUESTS_MAX, Guest, MOVES_MAX, MoveReport, PORTS_MAX, Phase, PortTrouble,
+        RECORD_BYTES_MAX, REFUSALS_MAX, Record, Refusal, Status, Topic,
     },
     peer::{
         Knowledge,
@@ -34,6 +34,7 @@ pub(crate) struct Publisher {
     guests: bool,
     moves: bool,
     claims: bool,
+    data: bool,
     last: Option<Duration>,
     /// Topics on which this node has more to report than one record can hold. Other nodes don't see everything then.
     is_beyond: BTreeSet<Topic>,
@@ -54,6 +55,7 @@ impl Publisher {
             guests: false,
             moves: false,
             claims: false,
+            data: false,
             last: None,
             is_beyond: BTreeSet::new(),
         }
@@ -88,7 +90,8 @@ impl Publisher {
             || self.ports
             || self.guests
             || self.moves
-            || self.claims;
+            || self.claims
+            || self.data;
         is_due.then(|| {
             self.last
                 .map_or(Duration::ZERO, |at| at.saturating_add(PACE))
@@ -107,6 +110,8 @@ impl Outbox {
             guests: !nodes.guests.is_empty(),
             moves: !nodes.moves.is_empty(),
             claims: !nodes.claims.is_empty(),
+            data: nodes.observed.get(&nodes.me(), Topic::DATA).is_some()
+                || nodes.data != DataReport::default(),
             ..Publisher::all()
         };
     }
@@ -164,6 +169,9 @@ impl Outbox {
         }
         if std::mem::take(&mut self.publisher.claims) {
             self.publish(known, Topic::FLOATING, codec::encode(&known.nodes.claims));
+        }
+        if std::mem::take(&mut self.publisher.data) {
+            self.publish(known, Topic::DATA, codec::encode(&known.nodes.data));
         }
         if std::mem::take(&mut self.publisher.moves) {
             self.publish(known, Topic::MOVES, codec::encode(&known.nodes.moves));
@@ -285,6 +293,15 @@ pub(crate) fn moves_changed(
         nodes.moves = moves;
         out.publisher.moves = true;
         revisions.shown += 1;
+    }
+}
+
+/// Stores the report about this node's health and data. If it has changed, it will be published, and the node decides again.
+pub(crate) fn data_changed(known: &mut Knowledge, out: &mut Outbox, report: DataReport) {
+    if known.nodes.data != report {
+        known.nodes.data = report;
+        out.publisher.data = true;
+        known.revisions.own += 1;
     }
 }
 

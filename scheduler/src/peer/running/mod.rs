@@ -38,6 +38,12 @@ use std::{
     time::Duration,
 };
 
+use copying::Copying;
+use moves::Moves;
+use questions::{has_data_of, is_removed, may_decide, outranks_me};
+use singletons::Singleton;
+use updating::Updating;
+
 use super::outbox::publishing;
 use crate::{
     payload::JobRecord,
@@ -52,11 +58,6 @@ use crate::{
     spec::{Availability, ServiceSpec},
     task::{ServiceId, TaskId, TaskState},
 };
-use copying::Copying;
-use moves::Moves;
-use questions::{has_data_of, is_removed, may_decide, outranks_me};
-use singletons::Singleton;
-use updating::Updating;
 
 /// The minimum time between two decisions. Changes in between are handled together.
 const PACE: Duration = Duration::from_millis(20);
@@ -150,8 +151,7 @@ impl Running {
         self.note_services_that_run(known);
         self.stop_tasks_without_devices(known, out);
         self.stop_tasks_without_namespaces(known, out);
-        self.poll_moves(known, out);
-        self.poll_copying(known, out);
+        self.poll_data(known, out);
         let decision = self.decide(known);
         let again = decision
             .look_again_at

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use shoal_membership::NodeId;
 
-use super::{Running, missing::Missing};
+use super::{Running, copying::Writers, missing::Missing};
 use crate::{
     peer::{Knowledge, Outbox, knowledge::Tasks, orders::volume::group::Group},
     reconcile::{LocalTask, SlotKey},
@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Running {
-    /// Takes the next steps of the moves, and stops the tasks whose data is about to leave.
-    pub(super) fn poll_moves(&mut self, known: &mut Knowledge, out: &mut Outbox) {
+    /// Takes the next steps of the moves and copies, and stops the tasks whose data is about to leave.
+    pub(super) fn poll_data(&mut self, known: &mut Knowledge, out: &mut Outbox) {
         let specs = &self.specs;
         let writers = |known: &Knowledge, group: &Group| {
             let writers = known.tasks.own.live().filter_map(|task| {
@@ -26,6 +26,7 @@ impl Running {
             writers.collect()
         };
         self.moves.poll(known, out, &writers);
+        self.poll_copying(known, out);
         let tasks = known
             .tasks
             .own
@@ -38,30 +39,56 @@ impl Running {
     }
 
     /// Takes the next steps with the copies of volumes.
-    pub(super) fn poll_copying(&mut self, known: &Knowledge, out: &mut Outbox) {
-        let services = known.desired.catalog.services();
+    fn poll_copying(&mut self, known: &mut Knowledge, out: &mut Outbox) {
+        let mut copying = std::mem::take(&mut self.copying);
+        copying.poll(known, out, |known, group| self.writers_of(known, group));
+        self.copying = copying;
+    }
+
+    /// `None`: the group must not be copied now.
+    fn writers_of(&self, known: &Knowledge, group: &Group) -> Option<Writers> {
+        let (services, own) = (known.desired.catalog.services(), &known.tasks.own);
+        let tasks = || {
+            own.live()
+                .filter(|task| group.slots.contains(&task.slot_key()))
+        };
         // A task of an earlier version may lack the lease. It would go on writing after a restore on another node.
         let lacks_lease = |task: &LocalTask| {
             let service = services.get(&task.report.service);
             service.is_some_and(|one| one.spec.needs_lease())
                 && !self.singletons.contains_key(&task.report.id)
         };
-        let may_copy = |group: &Group| {
-            let mut tasks = known
-                .tasks
-                .own
-                .live()
-                .filter(|task| group.slots.contains(&task.slot_key()));
-            self.moves.frozen() != Some(group) && !tasks.any(lacks_lease)
+        // A lost engine reports no end. Without a fence, the driver finds out whether files still change.
+        let has_ended = |task: &LocalTask| {
+            task.is_stopping()
+                && match self.singletons.get(&task.report.id) {
+                    Some(singleton) => singleton.is_fenced(known.clock.now.boot),
+                    None => known.config.facts.has_lost_engine(),
+                }
         };
-        self.copying.poll(known, out, may_copy);
+        let was_healthy = |task: &LocalTask| {
+            own.all()
+                .any(|other| other.slot_key() == task.slot_key() && other.report.ran_at.is_some())
+        };
+        if self.moves.frozen() == Some(group) || tasks().any(lacks_lease) {
+            None
+        } else if tasks().all(has_ended) {
+            Some(Writers::Stopped)
+        } else if tasks().all(was_healthy) {
+            Some(Writers::Running)
+        } else {
+            Some(Writers::SettingUp)
+        }
+    }
+
+    /// The groups whose last changes are being copied.
+    fn frozen(&self) -> impl Iterator<Item = &Group> {
+        self.moves.frozen().into_iter().chain(self.copying.frozen())
     }
 
     /// Whether a slot must have no task, because the last changes of its data are being copied.
     pub(super) fn is_frozen(&self, slot: &SlotKey) -> bool {
-        self.moves
-            .frozen()
-            .is_some_and(|group| group.slots.contains(slot))
+        self.frozen().any(|group| group.slots.contains(slot))
     }
 
     /// Checks that a new task writes to no volume whose last changes are being copied. Its writes would be lost.
@@ -71,8 +98,11 @@ impl Running {
         id: TaskId,
         spec: &ServiceSpec,
     ) -> Result<(), Missing> {
-        let found = self.moves.frozen().zip(tasks.own.get(&id));
-        match found.and_then(|(group, task)| group.mounted_by(spec, task.report.slot, true)) {
+        let slot = tasks.own.get(&id).map(|task| task.report.slot);
+        match self
+            .frozen()
+            .find_map(|group| group.mounted_by(spec, slot?, true))
+        {
             Some(volume) => Err(Missing::anywhere(format!(
                 "preparing; waits because volume {volume} moves to another node"
             ))),

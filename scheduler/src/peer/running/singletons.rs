@@ -16,9 +16,10 @@ use crate::{
     peer::{
         Effect, Knowledge, Outbox,
         knowledge::{Leased, leased::lease_of},
-        orders::volume::{copies::has_copies, group::Group},
+        orders::volume::{assessment::Assessment, copies::has_copies, group::Group},
     },
     reconcile::LocalTask,
+    recovery::Step,
     spec::ServiceSpec,
     task::{ServiceId, Slot, TaskId},
 };
@@ -68,6 +69,11 @@ impl Singleton {
         let is_late = now >= since.saturating_add(self.grace).saturating_add(STOP_MARGIN);
         self.is_left_to_fence |= has_lost_engine && self.is_container;
         is_late || self.is_left_to_fence
+    }
+
+    /// Whether its fence has ended it by now (since boot).
+    pub(super) fn is_fenced(&self, now: Duration) -> bool {
+        self.until.is_some_and(|until| until <= now)
     }
 
     /// Whether a stuck task has had its time, so that its lease need not be renewed any more. `longest`: how long a
@@ -129,6 +135,9 @@ impl Running {
         };
         singleton.companions = companions;
         let Some(hold) = singleton.hold(&known.leased, known.clock.now.boot) else {
+            if let Some(advice) = advice_if_alone(known, id) {
+                return Err(Missing::anywhere(format!("preparing; {advice}")));
+            }
             let mut keys = [key]
                 .into_iter()
                 .chain(singleton.companions.iter().copied());
@@ -232,6 +241,16 @@ impl Running {
     }
 }
 
+/// What users can do if a task has its data on this node, but most voters are missing.
+fn advice_if_alone(known: &Knowledge, id: TaskId) -> Option<String> {
+    let slot = known.tasks.own.get(&id)?.slot_key();
+    let spec = &known.desired.catalog.services().get(&slot.0)?.spec;
+    let settings = spec.copies().filter(|_| !spec.is_per_zone())?;
+    let group = Group::of(&known.desired, &slot).ok()?;
+    let situation = Assessment::of(known, &(slot, group, settings)).situation;
+    (situation.step() == Step::Alone).then(|| situation.words())
+}
+
 /// Whether a task runs, or may do so soon.
 fn is_with_runtime(task: &LocalTask) -> bool {
     let has_ended = task.report.state.is_terminal();
@@ -243,8 +262,10 @@ mod tests {
     use super::*;
     use crate::{
         lease::VoterId,
-        peer::knowledge::leased::lease_key,
-        peer::samples::{at, knowledge, ran_since},
+        peer::{
+            knowledge::leased::lease_key,
+            samples::{at, knowledge, ran_since},
+        },
         task::TaskState,
     };
 

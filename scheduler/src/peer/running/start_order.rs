@@ -1,7 +1,7 @@
 //! Lets a task wait for the services on which its own service depends.
 //!
-//! That applies only until this node has seen the service run: at its first start, and after a power cut. Later tasks start
-//! at once, as with Docker Compose. So a database that is down keeps no other task from moving.
+//! That applies until this node has seen the service run: at its first start, and after a power cut. Later tasks wait only
+//! for services of a Compose project, or with copies, that are about to start again, as after a failover or a reboot.
 //!
 //! A new version of the service waits again for the services that must complete, because those are often migrations.
 
@@ -51,9 +51,7 @@ impl Running {
         // A rollback must not wait for a migration that has failed.
         let is_update =
             task.template == service.template && service.record.update == Some(UpdateKind::Update);
-        if has_run.is_some_and(|template| *template == task.template || !is_update) {
-            return Ok(());
-        }
+        let is_new_version = is_update && has_run != Some(&task.template);
         // Orders on two sides of a partition can make a cycle together.
         if cycle_through(spec, |name| Some(&*catalog.service_named(name)?.spec)).is_some() {
             return Ok(());
@@ -67,10 +65,13 @@ impl Running {
             .dependencies()
             .iter()
             .filter(|one| waits_for_optional || !one.is_optional)
-            .filter(|one| has_run.is_none() || one.condition == Condition::Completed)
         {
             let found = one.find(spec, |name| catalog.service_named(name));
+            let must_wait = has_run.is_none()
+                || (is_new_version && one.condition == Condition::Completed)
+                || found.is_some_and(|other| is_coming_back(known, other, one.condition));
             let what = match (found, one.condition) {
+                _ if !must_wait => continue,
                 (Some(other), condition) if has_reached(known, other, condition) => continue,
                 (None, _) => ", which does not exist",
                 (_, Condition::Started) => " to start",
@@ -86,8 +87,25 @@ impl Running {
     }
 }
 
+/// Whether a service that has not reached a condition is expected to do so again.
+fn is_coming_back(known: &Knowledge, service: &Service, condition: Condition) -> bool {
+    let (spec, tasks) = (&service.spec, || tasks_of(known, service.record.id));
+    let is_of_app = spec.labels.contains_key(ServiceSpec::DIALECT_LABEL) || spec.copies().is_some();
+    let is_starting = tasks().any(|task| !task.state.is_terminal());
+    let has_ended_for_good = tasks().any(|task| {
+        matches!(task.state, TaskState::Complete | TaskState::Failed)
+            && task.retry_after.is_none()
+            && task.template == service.template
+    });
+    is_of_app
+        && service.job.is_none()
+        && spec.mode.slots() > 0
+        && (is_starting || (condition != Condition::Completed && !has_ended_for_good))
+}
+
 fn has_reached(known: &Knowledge, service: &Service, condition: Condition) -> bool {
-    let mut tasks = tasks_of(known, service.record.id);
+    let mut tasks =
+        tasks_of(known, service.record.id).filter(|task| task.desired != TaskState::Shutdown);
     let has_completed = match (&service.timetable, &service.job) {
         (Some(timetable), _) => timetable.has_succeeded(),
         (None, Some(job)) => job.failed == 0 && job.completed() >= job.completions,

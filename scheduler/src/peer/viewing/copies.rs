@@ -6,17 +6,13 @@ use shoal_membership::NodeId;
 
 use crate::{
     payload::VolumeHome,
-    peer::{
-        Knowledge,
-        orders::volume::{copies, group::Group},
-    },
+    peer::{Knowledge, orders::volume::copies},
     reconcile::SlotKey,
-    spec::quantity,
-    view::{ClusterView, CopiesView, NodeStatus, RestoreView, SnapshotView, harmless, utc},
+    view::{ClusterView, CopiesView, RestoreView, SnapshotView, harmless},
     volume::{CopyRecord, CopyTopic, short_id},
 };
 
-/// Adds the homes, the copies, their warnings, and what pending slots wait for.
+/// Adds the homes, the copies and their warnings.
 pub(in crate::peer) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
     let catalog = &known.desired.catalog;
     for (slot, home) in catalog.homes() {
@@ -35,29 +31,6 @@ pub(in crate::peer) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
         let copies = view_of(known, &slot, home, settings.is_some());
         let name = format!("{}.{}", spec.name, slot.1);
         view.warnings.extend(warnings(known, &name, &copies));
-        let is_gone = copies
-            .home
-            .is_none_or(|node| known.nodes.status_of(&known.clock, &node) == NodeStatus::Down);
-        let pending = view
-            .pending
-            .iter_mut()
-            .find(|one| (one.service, one.slot) == slot);
-        if let Some((pending, settings)) = pending.zip(settings).filter(|_| is_gone) {
-            let outlook = outlook(known, &copies, settings.restore_after);
-            if copies
-                .home
-                .is_none_or(|node| catalog.member(&node).is_none())
-            {
-                "waits for its data, whose machine was removed".clone_into(&mut pending.reason);
-            }
-            // With a copy, nobody should be advised to start without the data.
-            let advice = pending
-                .reason
-                .find(". To start without")
-                .filter(|_| !copies.kept.is_empty());
-            pending.reason.truncate(advice.unwrap_or(usize::MAX));
-            pending.reason += &format!("; {outlook}");
-        }
         view.copies.push(copies);
     }
 }
@@ -115,35 +88,4 @@ fn warnings(known: &Knowledge, name: &str, copies: &CopiesView) -> Vec<String> {
         )
     });
     troubles.chain(aside).collect()
-}
-
-/// What happens to a slot whose home is gone.
-fn outlook(known: &Knowledge, copies: &CopiesView, restore_after: Option<Duration>) -> String {
-    let is_up = |node: &NodeId| *node == known.me() || known.nodes.presence.is_alive(node);
-    let Some(copy) = copies.kept.iter().find(|copy| is_up(&copy.node)) else {
-        return "no machine that is up has a copy".to_owned();
-    };
-    let (id, at) = (&copy.id, utc(copy.taken_at));
-    let slot = (copies.service, copies.slot);
-    let targets = Group::of(&known.desired, &slot)
-        .map(|group| group.targets(&known.desired, &known.placing, &slot));
-    let obstacle = targets
-        .ok()
-        .filter(|(targets, _)| targets.is_empty())
-        .map(|(_, obstacle)| {
-            let obstacle = obstacle.map_or(
-                "no other manager that is up may run the task".to_owned(),
-                |(_, words)| words,
-            );
-            format!("the copy of {at} can't be restored: {obstacle}")
-        });
-    match (obstacle.as_ref().or(copies.troubles.first()), restore_after) {
-        (Some(trouble), _) => trouble.clone(),
-        (None, None) => format!("to restore the copy of {at}: shoal snapshot restore {id}"),
-        (None, Some(after)) => {
-            let after =
-                quantity::duration_text(i64::try_from(after.as_nanos()).unwrap_or(i64::MAX));
-            format!("after {after}, the copy of {at} is restored, if most voters are up")
-        }
-    }
 }

@@ -79,6 +79,7 @@ pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterVi
     };
     super::addresses::fill_in(&known.desired, &mut view);
     super::copies::fill_in(known, &mut view);
+    super::recovery::fill_in(known, &mut view);
     super::zones::fill_in(known, &mut view);
     view
 }

@@ -4,7 +4,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use shoal_scheduler::spec::Availability;
 
-use super::*;
+use super::{set_full, *};
 use crate::volume_moves::{mend, move_to, run_seeds, set_availability};
 
 const STEPS: usize = 16;
@@ -16,7 +16,7 @@ fn strike(world: &mut World, rng: &mut ChaCha8Rng) {
     let home = places(world).pop().filter(|_| rng.random_bool(0.6));
     let machine = home.unwrap_or(any);
     let others: Vec<usize> = (0..count).filter(|other| *other != machine).collect();
-    let fault = rng.random_range(0..20);
+    let fault = rng.random_range(0..23);
     tracing::info!(
         fault,
         machine = machine + 1,
@@ -46,10 +46,16 @@ fn strike(world: &mut World, rng: &mut ChaCha8Rng) {
         10..13 => return world.links.partition(&[machine], &others),
         13 => return world.links.cut_one_way(machine, others[0]),
         14 => return world.machines[any].disk.is_full = true,
-        _ => return mend(world),
+        15..18 => return set_full(world, machine, true),
+        _ => return heal(world),
     };
     // The order may be refused.
     world.order(by, order);
+}
+
+fn heal(world: &mut World) {
+    mend(world);
+    (0..world.machines.len()).for_each(|machine| set_full(world, machine, false));
 }
 
 /// Runs a seed. Returns how often the data has changed its machine.
@@ -80,7 +86,7 @@ fn run(seed: u64) -> usize {
     }
     // A machine that was told to stop may need this long.
     for _ in 0..2 {
-        mend(&mut world);
+        heal(&mut world);
         pass(&mut world, SECOND * 70);
     }
     for machine in 0..world.machines.len() {

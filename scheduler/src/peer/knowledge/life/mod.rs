@@ -8,9 +8,9 @@ pub(in crate::peer) mod stopping;
 use std::time::Duration;
 
 use shoal_membership::Now;
+use stopping::Stopping;
 
 use crate::peer::{Memory, Timing};
-use stopping::Stopping;
 
 /// The stages of this node's life that it has reached.
 #[derive(Debug)]
@@ -34,6 +34,8 @@ pub(crate) struct Life {
     pub(crate) stopping: Option<Stopping>,
     /// Whether this node leaves the cluster for good when it stops.
     pub(crate) leaves_cluster: bool,
+    /// Whether this node has data that needs a last copy before the node stops.
+    pub(crate) owes_last_copy: bool,
     /// While this node is idle: the next deadline of all parts except membership (monotonic). See `polling.rs`.
     pub(crate) idle_until: Option<Duration>,
 }
@@ -51,6 +53,7 @@ impl Life {
             is_settled: false,
             stopping: None,
             leaves_cluster: false,
+            owes_last_copy: false,
             idle_until: None,
         }
     }

@@ -9,25 +9,27 @@ pub(in crate::peer) mod presence;
 use std::{collections::BTreeSet, time::Duration};
 
 use bincode::Decode;
+use living::Living;
+use presence::Presence;
 use shoal_membership::{Addresses, Member, Membership, NodeId, Now, codec};
 
 use super::{Clock, Desired};
-use crate::floating::Claim;
 use crate::{
+    floating::Claim,
     gossip::Heartbeat,
     observed::{
-        GUESTS_MAX, Guest, MOVES_MAX, MoveReport, Observed, PORTS_MAX, Phase, PortTrouble, Record,
-        Status, Topic,
+        DataReport, GUESTS_MAX, Guest, MOVES_MAX, MoveReport, Observed, PORTS_MAX, Phase,
+        PortTrouble, Record, Status, Topic,
     },
     order::OrderError,
     peer::{Config, Memory},
     view::NodeStatus,
 };
-use living::Living;
-use presence::Presence;
 
 /// The maximum number of managers that an error message names.
 const NAMED_MAX: usize = 3;
+/// A larger report about data is ignored, because each decision decodes it.
+const DATA_BYTES_MAX: usize = 256 << 10;
 
 /// The nodes of the cluster, as this node sees them.
 pub(crate) struct Nodes {
@@ -53,6 +55,8 @@ pub(crate) struct Nodes {
     pub(crate) claims: Vec<Claim>,
     /// The data that this node moves to other nodes.
     pub(crate) moves: Vec<MoveReport>,
+    /// What this node reports about its health and its data.
+    pub(crate) data: DataReport,
 }
 
 impl Nodes {
@@ -90,6 +94,7 @@ impl Nodes {
             guests: Vec::new(),
             claims: Vec::new(),
             moves: Vec::new(),
+            data: DataReport::default(),
         }
     }
 
@@ -122,7 +127,7 @@ impl Nodes {
     }
 
     /// The phase that a node last reported.
-    pub(super) fn phase_of(&self, clock: &Clock, node: &NodeId) -> Phase {
+    pub(crate) fn phase_of(&self, clock: &Clock, node: &NodeId) -> Phase {
         self.reported_status(clock, node).phase
     }
 
@@ -172,6 +177,27 @@ impl Nodes {
             true => self.moves.clone(),
             false => self.reported_by(clock, node, Topic::MOVES, MOVES_MAX),
         }
+    }
+
+    /// What a node reports about its health and its data. For a dead node, this is what it reported last.
+    pub(crate) fn data_of(&self, clock: &Clock, node: &NodeId) -> DataReport {
+        if *node == self.me() {
+            return self.data.clone();
+        }
+        let counts = |record: &&Record| match self.presence.is_alive(node) {
+            true => self
+                .presence
+                .speaks_for(node, record.incarnation, clock.now.monotonic),
+            false => self
+                .observed
+                .get(node, Topic::STATUS)
+                .is_some_and(|status| status.incarnation <= record.incarnation),
+        };
+        let record = self.observed.get(node, Topic::DATA).filter(counts);
+        record
+            .filter(|record| record.body.len() <= DATA_BYTES_MAX)
+            .and_then(|record| codec::decode(&record.body).ok())
+            .unwrap_or_default()
     }
 
     /// The first items of a list that a living node reports.

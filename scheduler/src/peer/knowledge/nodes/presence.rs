@@ -28,6 +28,8 @@ struct NodePresence {
     down_since: Option<Duration>,
     /// When SWIM last reported the node as up after it was down or had restarted (monotonic).
     up_since: Option<Duration>,
+    /// When the node last went from dead to alive, or back (monotonic). `None`: it was never seen alive.
+    changed_at: Option<Duration>,
     next_announce: Duration,
     announces: u32,
     /// The previous incarnation, and until when its reports still count (monotonic).
@@ -98,6 +100,9 @@ impl Presence {
         if !known.is_alive || known.incarnation != incarnation {
             known.up_since = Some(now);
         }
+        if !known.is_alive {
+            known.changed_at = Some(now);
+        }
         known.incarnation = incarnation;
         known.is_alive = true;
         known.was_heard = true;
@@ -114,6 +119,9 @@ impl Presence {
     pub(crate) fn down(&mut self, node: NodeId, now: Duration) {
         self.revision += 1;
         let known = self.nodes.get_or_default(node);
+        if known.is_alive {
+            known.changed_at = Some(now);
+        }
         known.is_alive = false;
         known.was_heard = true;
         known.down_since = Some(now);
@@ -214,6 +222,11 @@ impl Presence {
     pub(crate) fn up_since(&self, node: &NodeId) -> Option<Duration> {
         let known = self.nodes.get(node)?;
         known.up_since.filter(|_| known.is_alive)
+    }
+
+    /// Since when a node has been alive, or dead, without a break (monotonic). `None`: it was never seen alive.
+    pub(crate) fn changed_at(&self, node: &NodeId) -> Option<Duration> {
+        self.nodes.get(node)?.changed_at
     }
 
     pub(crate) fn alive(&self) -> impl Iterator<Item = NodeId> + '_ {

@@ -5,12 +5,14 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use super::{group::Group, ownership, slot_for_people, with_home};
-use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     order::OrderError,
     payload::{Restore, VolumeHome, json},
     peer::{
-        knowledge::{Clock, Desired, desired::catalog::name_of_slot},
+        knowledge::{
+            Clock, Desired,
+            desired::{catalog::name_of_slot, zones::is_zoned},
+        },
         orders::draft::Draft,
         outbox::write_requests::Takeover,
     },
@@ -69,6 +71,41 @@ pub(in crate::peer) fn copies_of<'a>(
     kept
 }
 
+/// Like [`copies_of`], for a group. A slot that has just joined it is in none of them.
+pub(in crate::peer) fn copies_of_group<'a>(
+    desired: &'a Desired,
+    group: &Group,
+) -> Vec<(NodeId, &'a CopyRecord)> {
+    let restores = group
+        .slots
+        .iter()
+        .filter_map(|slot| desired.catalog.home(slot)?.restore.as_ref());
+    let first = restores
+        .map(|restore| restore.first_generation)
+        .max()
+        .unwrap_or(0);
+    let mut all = Vec::from_iter(group.slots.iter().flat_map(|slot| copies_of(desired, slot)));
+    all.sort_by_key(|(_, copy)| Reverse(copy.age_key()));
+    let mut keepers = std::collections::BTreeSet::new();
+    all.retain(|(keeper, copy)| copy.generation >= first && keepers.insert(*keeper));
+    all
+}
+
+/// The name under which a group's snapshots are stored. Data that stays together has that of its oldest slot, so that a new
+/// service does not start a new repository.
+pub(in crate::peer) fn name_of(desired: &Desired, slot: &SlotKey, group: &Group) -> String {
+    let services = desired.catalog.services();
+    let joined = group.slots.iter().filter(|slot| {
+        services
+            .get(&slot.0)
+            .is_some_and(|one| one.spec.stays_together())
+    });
+    let oldest = joined
+        .map(|slot| (first_used_at(desired, slot), slot_for_people(desired, slot)))
+        .min();
+    oldest.map_or_else(|| slot_for_people(desired, slot), |(_, name)| name)
+}
+
 /// Whether a slot gets copies, and a member has one.
 pub(in crate::peer) fn has_copies(desired: &Desired, slot: &SlotKey) -> bool {
     let service = desired.catalog.services().get(&slot.0);
@@ -113,7 +150,7 @@ pub(in crate::peer) fn job(
         });
     }
     SnapshotJob {
-        slot: slot_for_people(desired, slot),
+        slot: name_of(desired, slot, group),
         volumes: volumes.into_values().collect(),
         work,
     }

@@ -1,7 +1,7 @@
 //! Finds what has to move together with a slot's data, and which nodes can take all of it.
 //!
 //! Slots on one node may write to the same volume. If only one of them moved, each would miss the other's files from
-//! then on. So they move together, with all their volumes.
+//! then on. So they move together, with all their volumes. So do the slots of a stack whose volumes say `together`.
 
 use std::{
     cmp::Reverse,
@@ -85,6 +85,24 @@ fn companions(desired: &Desired, slot: &SlotKey) -> Vec<SlotKey> {
     alike.map(|index| (ids[index], Slot::Number(1))).collect()
 }
 
+/// The slots whose data the setting `together` joins with that of this one.
+fn joined(desired: &Desired, slot: &SlotKey) -> Vec<SlotKey> {
+    let (catalog, services) = (&desired.catalog, desired.catalog.services());
+    let Some(own) = services
+        .get(&slot.0)
+        .filter(|one| one.spec.stays_together())
+    else {
+        return Vec::new();
+    };
+    let homes = catalog.homes().filter(|(other, home)| {
+        !catalog.is_left(other, home)
+            && services
+                .get(&other.0)
+                .is_some_and(|one| own.spec.stays_with(&one.spec))
+    });
+    homes.map(|(other, _)| other).collect()
+}
+
 impl Group {
     /// The group of a slot.
     ///
@@ -115,7 +133,10 @@ impl Group {
         let mut rest = homes_on(desired, &from);
         rest.retain(|(_, _, home)| !home.is_released);
         let mut names: BTreeSet<String> = names_of(slot.1, home).collect();
-        for other in companions(desired, slot) {
+        for other in companions(desired, slot)
+            .into_iter()
+            .chain(joined(desired, slot))
+        {
             let theirs = desired
                 .catalog
                 .home(&other)
@@ -140,6 +161,15 @@ impl Group {
             )),
             None => Ok(group),
         }
+    }
+
+    /// The highest generation of its data.
+    pub(in crate::peer) fn generation(&self, desired: &Desired) -> u64 {
+        let homes = self
+            .homes
+            .iter()
+            .filter_map(|slot| desired.catalog.home(slot));
+        homes.map(VolumeHome::generation).max().unwrap_or(0)
     }
 
     /// The names of all volumes on a node that have the data of a slot.

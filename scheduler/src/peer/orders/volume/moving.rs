@@ -6,14 +6,16 @@ use rand::RngExt;
 use shoal_membership::NodeId;
 
 use super::{group::Group, ownership, slot_for_people};
-use crate::peer::knowledge::desired::zones::is_zoned;
 use crate::{
     observed::{MoveReport, MoveStage},
     order::OrderError,
     payload::{VolumeHome, VolumeMove, json},
     peer::{
         Knowledge, Outbox,
-        knowledge::{Desired, desired::catalog::name_of_slot},
+        knowledge::{
+            Desired,
+            desired::{catalog::name_of_slot, zones::is_zoned},
+        },
         orders::draft::Draft,
     },
     reconcile::SlotKey,
@@ -118,9 +120,14 @@ fn warnings(known: &Knowledge, group: &Group, slot: &SlotKey, to: NodeId) -> Vec
     });
     moving.extend(&group.slots);
     let along = moving.iter().filter(|other| *other != slot);
+    let spec = |slot: &SlotKey| desired.catalog.services().get(&slot.0).map(|one| &one.spec);
     let along = along.map(|other| {
+        let why = match spec(slot).zip(spec(other)) {
+            Some((own, theirs)) if own.stays_with(theirs) => "is copied together",
+            _ => "shares a volume",
+        };
         let other = slot_for_people(desired, other);
-        format!("{other} moves along, because it shares a volume with {name}")
+        format!("{other} moves along, because it {why} with {name}")
     });
     let there: BTreeSet<SlotKey> = known.live_slots_of(&group.from).into_iter().collect();
     let readers = there.difference(&moving).filter_map(|other| {

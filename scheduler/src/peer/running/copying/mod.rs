@@ -1,15 +1,19 @@
-//! Keeps copies of volumes on other nodes, and restores one if the node with the volumes is gone.
+//! Keeps copies of volumes on other nodes, and restores one if the node with the volumes fails.
 //!
 //! 1. The home of a slot lets its driver store snapshots on other nodes, the keepers, and records them (`taking.rs`).
 //! 2. Tasks write to the volumes only while their node has the slot's lease. So they stop on a node that is cut off.
-//! 3. If the home is gone for long enough, another node gets the lease, restores the newest copy, and records itself as
-//!    the home, with a higher generation (`restoring.rs`). Only a node that reaches most voters can get the lease.
+//!    A home that is sick or shuts down stops them, makes a last copy, and reports that copy by gossip.
+//! 3. When the [rule](crate::recovery) says so, another node gets the lease, restores the newest copy, and records itself
+//!    as the home, with a higher generation (`restoring.rs`). Only a node that reaches most voters can get the lease.
 //! 4. If the old home returns, its data may be newer than the copy. It stores a snapshot of that data, and records the
 //!    snapshot, so that users are told (`setting_aside.rs`).
 //!
 //! Nothing here deletes data, and no rule compares the clocks of two nodes.
 
+mod health;
 mod restoring;
+mod round;
+mod schedule;
 mod setting_aside;
 mod taking;
 
@@ -18,16 +22,22 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use crate::{
+    observed::DataReport,
     payload::json,
     peer::{
         Effect, Knowledge, Outbox, Ticket,
         knowledge::{Desired, Revisions, desired::copies::copy_key},
         orders::volume::{copies, group::Group, slot_for_people},
+        outbox::publishing,
     },
     reconcile::SlotKey,
+    recovery::{BOOT_TIME, DiskFault, Finding, OtherWriter},
     task::ServiceId,
     volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult},
 };
+
+/// The maximum number of other writers that a node reports.
+const WRITERS_MAX: usize = 32;
 
 /// This node's work with copies.
 #[derive(Debug, Default)]
@@ -36,6 +46,37 @@ pub(crate) struct Copying {
     taking: taking::Taking,
     restoring: restoring::Restoring,
     setting_aside: setting_aside::SettingAside,
+    machine: Machine,
+}
+
+/// The state of the tasks that write to a group of volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Writers {
+    Stopped,
+    /// One of them has not been healthy yet.
+    SettingUp,
+    Running,
+}
+
+/// What the driver has found out about this machine.
+#[derive(Debug, Default)]
+struct Machine {
+    faults: Vec<DiskFault>,
+    other_writers: Vec<OtherWriter>,
+    reboots: bool,
+    health: health::Health,
+    was_healthy: bool,
+    /// Whether it has booted a short while ago, and its engine may still be starting.
+    is_booting: bool,
+}
+
+impl Machine {
+    fn sickness(&self, known: &Knowledge) -> Option<String> {
+        let fault = self.faults.iter().find(|fault| fault.volume.is_none());
+        fault
+            .map(|fault| fault.words.clone())
+            .or_else(|| known.config.facts.engine_sickness())
+    }
 }
 
 /// The jobs that the driver has got, each with its result once there is one.
@@ -89,9 +130,32 @@ impl Copying {
         }
     }
 
-    /// The leases that this node needs for restores.
+    pub(crate) fn note(&mut self, finding: Finding) {
+        match finding {
+            Finding::DiskFaults(faults) => self.machine.faults = faults,
+            Finding::OtherWriters(writers) => self.machine.other_writers = writers,
+            Finding::Reboots => self.machine.reboots = true,
+            Finding::Paused(name, pause) => {
+                if let Some(schedule) = self.taking.schedule_of(&name) {
+                    schedule.note_pause(pause);
+                }
+            }
+            Finding::CopyWanted(name) => {
+                if let Some(schedule) = self.taking.schedule_of(&name) {
+                    schedule.is_wanted = true;
+                }
+            }
+        }
+    }
+
+    /// The groups that get their last copy, or have it. No task may write to their volumes.
+    pub(super) fn frozen(&self) -> impl Iterator<Item = &Group> {
+        self.taking.frozen()
+    }
+
+    /// The leases that this node needs for restores and last copies.
     pub(super) fn leases(&self) -> impl Iterator<Item = ServiceId> + '_ {
-        self.restoring.leases()
+        self.restoring.leases().chain(self.taking.leases())
     }
 
     /// When to call [`Self::poll`] again at the latest (monotonic).
@@ -99,33 +163,68 @@ impl Copying {
         self.jobs.wakes_at
     }
 
-    /// Takes the steps that are possible now. `may_copy`: whether a group of this node is in a state to be copied.
+    /// Takes the steps that are possible now. `writers`: `None` if a group of this node must not be copied now.
     pub(super) fn poll(
         &mut self,
-        known: &Knowledge,
+        known: &mut Knowledge,
         out: &mut Outbox,
-        may_copy: impl Fn(&Group) -> bool,
+        writers: impl Fn(&Knowledge, &Group) -> Option<Writers>,
     ) {
         self.jobs.wakes_at = None;
+        let (now, sickness) = (known.clock.now, self.machine.sickness(known));
+        self.machine.was_healthy |= sickness.is_none();
+        self.machine.is_booting = !self.machine.was_healthy && now.boot < BOOT_TIME;
+        self.machine.health.note(
+            sickness.is_some() && !self.machine.is_booting,
+            now.monotonic,
+        );
         let is_able = !known.desired.is_returning()
-            && (!known.desired.is_demoted() || known.desired.catalog.uses_zones())
-            && known.life.stopping.is_none();
+            && !known.desired.was_removed
+            && (!known.desired.is_demoted() || known.desired.catalog.uses_zones());
         let groups = match is_able {
             true => copies::copied_groups(&known.desired),
             false => Vec::new(),
         };
-        let (mut own, others): (Vec<_>, Vec<_>) = groups
+        // A lost engine is among the node's facts, too. Only restores need to hear of it while the disk has failed.
+        let tells_health = !groups.is_empty() || !self.machine.faults.is_empty();
+        let (own, mut others): (Vec<_>, Vec<_>) = groups
             .into_iter()
             .filter(|(slot, ..)| known.desired.may_keep_data(&known.me(), slot.0))
             .partition(|(_, group, _)| group.from == known.me());
-        own.retain(|(_, group, _)| may_copy(group));
-        self.taking.poll(known, out, &mut self.jobs, &own);
+        let own = Vec::from_iter(
+            own.into_iter()
+                .filter_map(|copied| writers(known, &copied.1).map(|writers| (copied, writers))),
+        );
+        let stays = known.life.stopping.is_none();
+        others.retain(|_| stays);
+        self.taking
+            .poll(known, out, &mut self.jobs, &self.machine, &own);
         self.restoring.poll(known, out, &mut self.jobs, &others);
-        if is_able {
+        if is_able && stays && sickness.is_none() {
             let is_restored_here = |slot: &SlotKey| self.restoring.is_busy_with(slot);
             self.setting_aside
                 .poll(known, out, &mut self.jobs, is_restored_here);
         }
+        known.life.owes_last_copy = self.taking.owes_last_copy();
+        let report = DataReport {
+            sickness: sickness.filter(|_| tells_health).unwrap_or_default(),
+            was_sick: tells_health && self.machine.health.was_sick(&mut self.jobs, now.monotonic),
+            reboots: self.machine.reboots,
+            has_bad_disk: self
+                .machine
+                .faults
+                .iter()
+                .any(|fault| fault.volume.is_none()),
+            groups: self.taking.reports(),
+            other_writers: self
+                .machine
+                .other_writers
+                .iter()
+                .take(WRITERS_MAX)
+                .map(|one| (one.service, one.container.clone()))
+                .collect(),
+        };
+        publishing::data_changed(known, out, report);
     }
 }
 

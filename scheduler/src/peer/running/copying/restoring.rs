@@ -1,39 +1,42 @@
-//! Restores the newest copy of volumes on this node, if their home has been gone for long enough.
+//! Restores the newest copy of volumes on this node, when the [rule for recovery](crate::recovery) says so.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use shoal_membership::NodeId;
-
 use super::{Jobs, record_set_aside, record_trouble};
 use crate::{
     payload::Restore,
     peer::{
         Knowledge, Outbox, Ticket,
-        knowledge::leased::lease_of,
-        orders::volume::{copies, group::Group},
+        orders::volume::{
+            assessment::{Assessment, Available, leases_of},
+            copies,
+            group::Group,
+        },
         outbox::write_requests::{Takeover, WriteRequest},
     },
     reconcile::SlotKey,
+    recovery::{Home, Step},
     spec::Copies,
     task::ServiceId,
-    view::NodeStatus,
-    volume::{CopyFailure, CopyRecord, SnapshotWork},
+    volume::{CopyFailure, SnapshotWork},
 };
 
 /// Each node that could run the slot waits this much longer than the one before it. If one fails, the next tries.
 const TURN: Duration = Duration::from_secs(20);
 /// After a failure, this node leaves the lease to the others for this long.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// After a failure, a sick home keeps its tasks for this long. Each attempt stops them.
+const SICK_HOME_AGAIN_AFTER: Duration = Duration::from_secs(300);
 /// How often this node checks whether it has got the leases.
 const PACE: Duration = Duration::from_millis(500);
 /// After a restore, this node keeps the leases for this long, until its tasks need them. Otherwise the old home could
 /// get them before it hears of the restore.
 const HELD_FOR: Duration = Duration::from_secs(15);
 
-/// The slots whose homes are gone.
+/// The slots whose homes have failed.
 #[derive(Debug, Default)]
 pub(super) struct Restoring {
     slots: BTreeMap<SlotKey, Orphan>,
@@ -41,17 +44,17 @@ pub(super) struct Restoring {
     held: BTreeMap<ServiceId, Duration>,
 }
 
-/// A slot whose home is gone.
+/// A slot whose home has failed.
 #[derive(Debug)]
 struct Orphan {
     group: Group,
-    /// Since when this node has missed the home (monotonic).
-    since: Duration,
+    /// Since when a restore has been due (monotonic).
+    due_since: Option<Duration>,
     /// This node does not try before this time (monotonic).
     not_before: Duration,
     /// The leases that this node needs now.
     leases: BTreeSet<ServiceId>,
-    job: Option<(Ticket, CopyRecord)>,
+    job: Option<(Ticket, Available)>,
     /// Snapshots whose restore has failed. The others are tried first.
     failed: BTreeSet<String>,
 }
@@ -77,21 +80,17 @@ impl Restoring {
     ) {
         let now = known.clock.now.monotonic;
         let mut before = std::mem::take(&mut self.slots);
-        for (slot, group, settings) in others {
-            let is_member = known.desired.catalog.member(&group.from).is_some();
-            let status = known.nodes.status_of(&known.clock, &group.from);
-            let is_gone = !is_member || matches!(status, NodeStatus::Down | NodeStatus::Unknown);
-            let Some(after) = settings.restore_after.filter(|_| is_gone) else {
+        for copied @ (slot, group, _) in others {
+            let assessment = Assessment::of(known, copied);
+            if assessment.situation.home == Home::Healthy {
                 continue;
-            };
+            }
             let is_same = before
                 .get(slot)
                 .is_some_and(|orphan| orphan.group == *group);
             let orphan = is_same.then(|| before.remove(slot)).flatten();
             let mut orphan = orphan.unwrap_or_else(|| Orphan::new(group.clone(), now));
-            // A node that a user has removed never returns.
-            let after = if is_member { after } else { Duration::ZERO };
-            if orphan.advance(known, out, jobs, slot, after) {
+            if orphan.advance(known, out, jobs, slot, &assessment) {
                 let leases = orphan.leases.iter();
                 self.held
                     .extend(leases.map(|lease| (*lease, now + HELD_FOR)));
@@ -113,7 +112,7 @@ impl Orphan {
     const fn new(group: Group, now: Duration) -> Self {
         Self {
             group,
-            since: now,
+            due_since: None,
             not_before: now,
             leases: BTreeSet::new(),
             job: None,
@@ -121,53 +120,106 @@ impl Orphan {
         }
     }
 
-    /// Takes the next steps. Returns whether the restore has just ended well. `after`: how long the home may be gone.
+    /// Takes the next steps. Returns whether the restore has just ended well.
     fn advance(
         &mut self,
         known: &Knowledge,
         out: &mut Outbox,
         jobs: &mut Jobs,
         slot: &SlotKey,
-        after: Duration,
+        assessment: &Assessment,
     ) -> bool {
-        let now = known.clock.now.monotonic;
-        if let Some((ticket, _)) = self.job {
-            let Some((result, (_, copy))) = jobs
-                .finish(ticket)
-                .and_then(|result| Some((result, self.job.take()?)))
-            else {
-                return false;
-            };
-            self.not_before = now + AGAIN_AFTER;
-            jobs.is_due(self.not_before, now);
-            let aside = result.as_ref().ok().cloned().flatten();
-            aside
-                .into_iter()
-                .for_each(|snapshot| record_set_aside(known, out, slot, snapshot));
-            let result = result.and_then(|_| self.take_over(known, out, slot, &copy));
-            if let Err(failure) = &result {
-                let me = known.desired.name_for_people(&known.me());
-                let trouble = format!("{me} can't restore a copy: {}", failure.reason);
-                record_trouble(&known.desired, out, slot, Some(trouble));
-                self.failed
-                    .extend(Some(copy.snapshot).filter(|_| !failure.is_interruption));
-                self.leases.clear();
-            }
-            return result.is_ok();
+        let (now, situation) = (known.clock.now.monotonic, &assessment.situation);
+        let is_due = situation.step() == Step::Restore;
+        self.due_since = self.due_since.or(Some(now)).filter(|_| is_due);
+        let may_restore =
+            |copy: &Available| is_due && usable(assessment).any(|other| other == copy);
+        if let Some((ticket, _)) = self.job.take_if(|(_, copy)| !may_restore(copy)) {
+            jobs.cancel(out, ticket);
+        }
+        if self.job.is_some() {
+            return self.finish(known, out, jobs, slot);
         }
         self.leases.clear();
-        let Some((keeper, copy, turn)) = self.choose(known, slot) else {
+        if let Home::Silent { missed_for, .. } = situation.home
+            && situation.step() == Step::AwaitReturn
+        {
+            jobs.is_due(now + situation.wait().saturating_sub(missed_for), now);
+        }
+        if situation.is_readable() && jobs.is_due(self.not_before + SICK_HOME_AGAIN_AFTER, now) {
+            record_trouble(&known.desired, out, slot, None);
+        }
+        self.begin(known, out, jobs, slot, assessment);
+        false
+    }
+
+    /// Handles the result of the job, if there is one. Returns whether this node takes the data over.
+    fn finish(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        jobs: &mut Jobs,
+        slot: &SlotKey,
+    ) -> bool {
+        let now = known.clock.now.monotonic;
+        let result = self
+            .job
+            .as_ref()
+            .and_then(|(ticket, _)| jobs.finish(*ticket));
+        let Some((result, (_, copy))) = result.and_then(|result| Some((result, self.job.take()?)))
+        else {
             return false;
         };
-        if !jobs.is_due(self.not_before.max(self.since + after + TURN * turn), now) {
-            return false;
+        self.not_before = now + AGAIN_AFTER;
+        jobs.is_due(self.not_before, now);
+        let aside = result.as_ref().ok().cloned().flatten();
+        aside
+            .into_iter()
+            .for_each(|snapshot| record_set_aside(known, out, slot, snapshot));
+        let result = result.and_then(|_| self.take_over(known, out, slot, &copy));
+        if let Err(failure) = &result {
+            let me = known.desired.name_for_people(&known.me());
+            let trouble = format!("{me} can't restore a copy: {}", failure.reason);
+            record_trouble(&known.desired, out, slot, Some(trouble));
+            self.failed
+                .extend(Some(copy.record.snapshot).filter(|_| !failure.is_interruption));
+            self.leases.clear();
+        }
+        result.is_ok()
+    }
+
+    /// Starts the job if it is this node's turn, and the node has got the leases.
+    fn begin(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        jobs: &mut Jobs,
+        slot: &SlotKey,
+        assessment: &Assessment,
+    ) {
+        let (now, me) = (known.clock.now.monotonic, known.me());
+        let turn = (0..)
+            .zip(&assessment.standbys)
+            .find(|(_, node)| **node == me);
+        let copy = usable(assessment).min_by_key(|copy| {
+            (
+                self.failed.contains(&copy.record.snapshot),
+                copy.rank(),
+                copy.keeper != me,
+            )
+        });
+        let (Some(since), Some((turn, _)), Some(copy)) = (self.due_since, turn, copy) else {
+            return;
+        };
+        if !jobs.is_due(self.not_before.max(since + TURN * turn), now) {
+            return;
         }
         self.leases = leases_of(known, &self.group).unwrap_or_default();
         if self.lease_number(known).is_none() {
             jobs.is_due(now + PACE, now);
-            return false;
+            return;
         }
-        let snapshot = copy.snapshot.clone();
+        let (keeper, snapshot) = (copy.keeper, copy.record.snapshot.clone());
         let mut job = copies::job(
             &known.desired,
             slot,
@@ -175,34 +227,9 @@ impl Orphan {
             SnapshotWork::Restore { keeper, snapshot },
         );
         job.volumes
-            .retain(|one| copy.volumes.contains(&one.volume.name));
-        tracing::warn!(slot = %job.slot, home = %known.desired.name_for_people(&self.group.from), "the node with the data of a slot is gone: restoring the newest copy on this node");
-        self.job = Some((jobs.start(out, job), copy));
-        false
-    }
-
-    /// The copy to restore with its keeper, and how many nodes may try before this one. `None`: there is no copy on a
-    /// living node, or this node can't run the slot.
-    fn choose(&self, known: &Knowledge, slot: &SlotKey) -> Option<(NodeId, CopyRecord, u32)> {
-        leases_of(known, &self.group)?;
-        let is_up = |node: &NodeId| *node == known.me() || known.nodes.presence.is_alive(node);
-        let mut copies = copies::copies_of(&known.desired, slot);
-        copies.retain(|(keeper, _)| is_up(keeper));
-        let (mut targets, _) = self.group.targets(&known.desired, &known.placing, slot);
-        targets.retain(is_up);
-        // The keeper of the newest copy needs no network for the restore.
-        targets.sort_by_key(|node| {
-            copies
-                .iter()
-                .position(|(keeper, _)| keeper == node)
-                .unwrap_or(usize::MAX)
-        });
-        let turn = targets.iter().position(|node| *node == known.me())?;
-        let mut untried = copies
-            .iter()
-            .filter(|(_, copy)| !self.failed.contains(&copy.snapshot));
-        let (keeper, copy) = untried.next().or(copies.first())?;
-        Some((*keeper, (*copy).clone(), u32::try_from(turn).ok()?))
+            .retain(|one| copy.record.volumes.contains(&one.volume.name));
+        tracing::warn!(slot = %job.slot, home = %known.desired.name_for_people(&self.group.from), "the node with the data of a slot has failed: restoring the newest copy on this node");
+        self.job = Some((jobs.start(out, job), copy.clone()));
     }
 
     /// The highest number of the leases. `None`: this node lacks one of them.
@@ -221,17 +248,13 @@ impl Orphan {
         known: &Knowledge,
         out: &mut Outbox,
         slot: &SlotKey,
-        copy: &CopyRecord,
+        copy: &Available,
     ) -> Result<(), CopyFailure> {
         let lost =
             || CopyFailure::interruption("it has lost the connection to most voters".to_owned());
         let number = self.lease_number(known).ok_or_else(lost)?;
-        let homes = self
-            .group
-            .homes
-            .iter()
-            .filter_map(|slot| known.desired.catalog.home(slot));
-        let former = homes.map(|home| home.generation()).max().unwrap_or(0);
+        let former = self.group.generation(&known.desired);
+        let restored_at = copies::millis(known.clock.now.wall);
         let restore = known
             .desired
             .catalog
@@ -239,15 +262,19 @@ impl Orphan {
             .and_then(|home| home.restore.as_ref());
         // The numbers of leases grow. So if two nodes restore the slot without knowing of each other, the later one wins.
         let restore = Restore {
-            generation: number.max(former.max(copy.generation).saturating_add(1)),
+            generation: number.max(former.max(copy.record.generation).saturating_add(1)),
             first_generation: restore.map_or(0, |restore| restore.first_generation),
-            taken_at: copy.taken_at,
-            restored_at: copies::millis(known.clock.now.wall),
+            taken_at: if copy.is_last {
+                restored_at
+            } else {
+                copy.record.taken_at
+            },
+            restored_at,
         };
         let takeover = Takeover {
             homes: self.group.homes.iter().copied().collect(),
             from: self.group.from,
-            volumes: copy.volumes.clone(),
+            volumes: copy.record.volumes.clone(),
             restore,
         };
         out.request_write(&known.desired, WriteRequest::Takeover(Box::new(takeover)));
@@ -256,10 +283,8 @@ impl Orphan {
     }
 }
 
-/// The leases of all slots of a group. `None`: a slot needs none, so its task may still run on the missing node.
-fn leases_of(known: &Knowledge, group: &Group) -> Option<BTreeSet<ServiceId>> {
-    let leases = group.slots.iter().map(|(service, slot)| {
-        lease_of(&known.desired.catalog.services().get(service)?.spec, *slot)
-    });
-    leases.collect()
+/// The copies that may replace the data.
+fn usable(assessment: &Assessment) -> impl Iterator<Item = &Available> {
+    let copies = assessment.copies.iter();
+    copies.filter(|copy| copy.is_last || !assessment.situation.is_readable())
 }

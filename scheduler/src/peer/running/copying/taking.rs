@@ -1,306 +1,313 @@
-//! Copies the volumes of this node to their keepers, in rounds. The jobs of a round begin together, so that the driver
-//! can pause the tasks once for all of them. Further keepers are asked only in place of those that have failed.
+//! The home's part: regular copies of its volumes, and a last one if it is sick or shuts down.
 
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use shoal_membership::NodeId;
-
-use super::{Jobs, record, record_trouble};
+use super::{
+    Jobs, Machine, Writers, health::Health, record_trouble, round::Round, schedule::Schedule,
+};
 use crate::{
+    observed::GroupReport,
     peer::{
-        Knowledge, Outbox, Ticket,
-        orders::volume::{copies, group::Group},
+        Knowledge, Outbox,
+        orders::volume::{
+            assessment::{Assessment, leases_of},
+            copies,
+            group::Group,
+        },
     },
-    placement,
     reconcile::SlotKey,
+    recovery::{BOOT_TIME, Step},
     spec::Copies,
-    volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult, SnapshotWork},
+    task::ServiceId,
 };
 
-/// The time from a slot's arrival on this node to its first round. A new task needs a moment to fill its volumes.
-const FIRST_AFTER: Duration = Duration::from_secs(5);
-/// After a failure, the next round begins at most this much later.
-const AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// How often a last copy is tried before the tasks go on, or the node stops.
+const ATTEMPTS_MAX: u32 = 3;
+/// After that, a sick node keeps its tasks for this long.
+const AGAIN_AFTER: Duration = Duration::from_secs(180);
+/// How often this node checks whether the fences have ended the tasks.
+const PACE: Duration = Duration::from_millis(500);
 
-/// The rounds of this node's slots.
+/// The groups of this node, by the names of their snapshots.
 #[derive(Debug, Default)]
-pub(super) struct Taking(BTreeMap<SlotKey, Rounds>);
+pub(super) struct Taking(BTreeMap<String, Held>);
 
-#[derive(Debug, Default)]
-struct Rounds {
-    /// When the next round begins (monotonic).
-    next_at: Duration,
-    /// The generation of the data. After a restore, the keepers need the new data soon.
+/// A group of volumes on this node.
+#[derive(Debug)]
+struct Held {
+    slot: SlotKey,
+    group: Group,
     generation: u64,
-    current: Option<Round>,
+    schedule: Schedule,
+    round: Option<Round>,
+    health: Health,
+    /// Set while this node gives the data up. Then no task may write to it.
+    departure: Option<Departure>,
+    /// When the last copy has failed (monotonic).
+    failed_at: Duration,
+    report: GroupReport,
 }
 
 #[derive(Debug)]
-struct Round {
-    /// The keepers that were not asked yet, the best last.
-    waiting: Vec<NodeId>,
-    /// The keepers that have the data of this round.
-    served: Vec<NodeId>,
-    /// The jobs that are under way, each with its keeper and the record that it gets.
-    jobs: Vec<(Ticket, NodeId, CopyRecord)>,
-    number: u64,
-    /// Whether the command before the snapshots has run.
-    has_run_command: bool,
-    /// The first failure.
-    trouble: Option<String>,
+struct Departure {
+    attempts: u32,
+    /// Whether it goes on if the machine recovers, because the machine has done so before.
+    is_final: bool,
+    leases: Vec<ServiceId>,
 }
 
 impl Taking {
+    pub(super) fn schedule_of(&mut self, name: &str) -> Option<&mut Schedule> {
+        self.0.get_mut(name).map(|held| &mut held.schedule)
+    }
+
+    /// The groups to whose volumes no task may write now.
+    pub(super) fn frozen(&self) -> impl Iterator<Item = &Group> {
+        self.0
+            .values()
+            .filter(|held| held.departure.is_some())
+            .map(|held| &held.group)
+    }
+
+    pub(super) fn owes_last_copy(&self) -> bool {
+        self.0.values().any(Held::owes_last_copy)
+    }
+
+    /// The leases that this node keeps until it has a last copy. If that fails, it might not get them again.
+    pub(super) fn leases(&self) -> impl Iterator<Item = ServiceId> {
+        let uncopied = self
+            .0
+            .values()
+            .filter(|held| held.report.last_copies.is_empty() && !held.report.is_unreadable);
+        uncopied
+            .flat_map(|held| &held.departure)
+            .flat_map(|one| one.leases.iter().copied())
+    }
+
+    pub(super) fn reports(&self) -> Vec<(String, GroupReport)> {
+        let notable = self
+            .0
+            .iter()
+            .filter(|(_, held)| held.report != GroupReport::default());
+        notable
+            .map(|(name, held)| (name.clone(), held.report.clone()))
+            .collect()
+    }
+
     pub(super) fn poll(
         &mut self,
         known: &Knowledge,
         out: &mut Outbox,
         jobs: &mut Jobs,
-        own: &[(SlotKey, Group, Copies)],
+        machine: &Machine,
+        own: &[((SlotKey, Group, Copies), Writers)],
     ) {
-        let now = known.clock.now.monotonic;
         let mut before = std::mem::take(&mut self.0);
-        for (slot, group, settings) in own {
-            let generation = known
-                .desired
-                .catalog
-                .home(slot)
-                .map_or(0, |home| home.generation());
-            let is_same = before
-                .get(slot)
-                .is_some_and(|rounds| rounds.generation == generation);
-            let mut rounds = is_same
-                .then(|| before.remove(slot))
-                .flatten()
-                .unwrap_or(Rounds {
-                    next_at: now + FIRST_AFTER,
-                    generation,
-                    current: None,
+        for (copied @ (slot, group, settings), writers) in own {
+            let name = copies::name_of(&known.desired, slot, group);
+            let mut held = before
+                .remove(&name)
+                .unwrap_or_else(|| Held::new(known, *slot, group));
+            if (&held.group, held.generation) != (group, group.generation(&known.desired)) {
+                held.start_over(known, out, jobs);
+                record_trouble(&known.desired, out, &held.slot, None);
+                (held.slot, held.group, held.generation) =
+                    (*slot, group.clone(), group.generation(&known.desired));
+            }
+            held.note_health(known, jobs, machine, settings);
+            let departs = known.life.is_leaving()
+                || (!held.report.sickness.is_empty()
+                    && matches!(
+                        Assessment::of(known, copied).situation.step(),
+                        Step::LastCopy | Step::Restore
+                    ));
+            if departs != held.departure.is_some() {
+                held.start_over(known, out, jobs);
+                held.departure = departs.then(|| Departure {
+                    attempts: 0,
+                    leases: leases_of(known, group).into_iter().flatten().collect(),
+                    is_final: held.health.has_relapsed(),
                 });
-            // A user may have shortened the interval.
-            rounds.next_at = rounds.next_at.min(now + settings.every);
-            if let Some(round) = rounds
-                .current
-                .take_if(|round| !round.advance(known, out, jobs, (slot, group, settings)))
-            {
-                let trouble = round.finish(known, out, (slot, group, settings));
-                if trouble.is_some() {
-                    rounds.next_at = rounds.next_at.min(now + AGAIN_AFTER);
-                }
-                record_trouble(&known.desired, out, slot, trouble);
             }
-            if rounds.current.is_none() && jobs.is_due(rounds.next_at, now) {
-                rounds.next_at = now + settings.every;
-                rounds.current = Some(Round::new(known, slot));
-                jobs.is_due(now + Duration::from_millis(1), now);
+            match departs {
+                true => held.make_last_copy(known, out, jobs, settings, *writers),
+                false => held.make_copies(known, out, jobs, settings, *writers),
             }
-            self.0.insert(*slot, rounds);
+            self.0.insert(name, held);
         }
-        for (slot, rounds) in before {
-            for (ticket, ..) in rounds.current.into_iter().flat_map(|round| round.jobs) {
-                jobs.cancel(out, ticket);
-            }
-            let home = known.desired.catalog.home(&slot);
+        for mut held in before.into_values() {
+            held.start_over(known, out, jobs);
+            let home = known.desired.catalog.home(&held.slot);
             if home.is_some_and(|home| home.node != known.me().to_string()) {
-                record_trouble(&known.desired, out, &slot, None);
+                record_trouble(&known.desired, out, &held.slot, None);
             }
         }
     }
 }
 
-type Copied<'a> = (&'a SlotKey, &'a Group, &'a Copies);
-
-impl Round {
-    fn new(known: &Knowledge, slot: &SlotKey) -> Self {
-        let copies = copies::copies_of(&known.desired, slot);
-        let numbers = copies.iter().map(|(_, record)| record.number);
+impl Held {
+    fn new(known: &Knowledge, slot: SlotKey, group: &Group) -> Self {
+        let mut schedule = Schedule::default();
+        schedule.restart(known.clock.now.monotonic);
         Self {
-            waiting: keepers(known, slot),
-            served: Vec::new(),
-            jobs: Vec::new(),
-            number: numbers.max().unwrap_or(0).saturating_add(1),
-            has_run_command: false,
-            trouble: None,
+            slot,
+            group: group.clone(),
+            generation: group.generation(&known.desired),
+            schedule,
+            round: None,
+            health: Health::default(),
+            departure: None,
+            failed_at: Duration::ZERO,
+            report: GroupReport::default(),
         }
     }
 
-    /// Takes the next steps. Returns whether the round goes on.
-    fn advance(
+    /// Drops the round and the last copies, because the data is or becomes different.
+    fn start_over(&mut self, known: &Knowledge, out: &mut Outbox, jobs: &mut Jobs) {
+        if let Some(round) = self.round.take() {
+            round.cancel(out, jobs);
+        }
+        self.departure = None;
+        self.report.last_copies.clear();
+        self.schedule.restart(known.clock.now.monotonic);
+    }
+
+    fn owes_last_copy(&self) -> bool {
+        self.report.last_copies.is_empty()
+            && !self.report.is_unreadable
+            && self
+                .departure
+                .as_ref()
+                .is_none_or(|one| one.attempts < ATTEMPTS_MAX)
+    }
+
+    fn note_health(
+        &mut self,
+        known: &Knowledge,
+        jobs: &mut Jobs,
+        machine: &Machine,
+        settings: &Copies,
+    ) {
+        let now = known.clock.now.monotonic;
+        let faults = machine.faults.iter().filter(|fault| {
+            fault
+                .volume
+                .as_ref()
+                .is_some_and(|name| self.group.volumes.contains_key(name))
+        });
+        let fault = faults.min_by_key(|fault| fault.is_readable);
+        let sickness = fault
+            .map(|fault| fault.words.clone())
+            .or_else(|| machine.sickness(known));
+        self.health.note(sickness.is_some(), now);
+        self.report.is_unreadable = fault.is_some_and(|fault| !fault.is_readable);
+        if !self.report.failure.is_empty() && jobs.is_due(self.failed_at + AGAIN_AFTER, now) {
+            self.report.failure.clear();
+        }
+        if sickness.is_none()
+            && self.departure.as_ref().is_some_and(|one| one.is_final)
+            && self.health.was_sick(jobs, now)
+        {
+            return;
+        }
+        let wait = settings.restore_after.unwrap_or_default();
+        let patience = match self.report.is_unreadable {
+            _ if machine.is_booting => BOOT_TIME.max(wait),
+            true => wait,
+            false if self.health.has_relapsed() => Duration::ZERO,
+            false => wait / 2,
+        };
+        self.report.persistence = self.health.persistence(patience, jobs, now);
+        self.report.sickness = sickness.unwrap_or_default();
+    }
+
+    fn make_copies(
         &mut self,
         known: &Knowledge,
         out: &mut Outbox,
         jobs: &mut Jobs,
-        copied: Copied<'_>,
-    ) -> bool {
-        let (_, group, settings) = copied;
-        for (ticket, keeper, copy) in std::mem::take(&mut self.jobs) {
-            match jobs.finish(ticket) {
-                Some(result) => self.note(known, out, group, (keeper, copy), result),
-                None => self.jobs.push((ticket, keeper, copy)),
+        settings: &Copies,
+        writers: Writers,
+    ) {
+        let (desired, now, copied) = (
+            &known.desired,
+            known.clock.now.monotonic,
+            (&self.slot, &self.group, settings),
+        );
+        let service = desired.catalog.services().get(&self.slot.0);
+        let interval = self.schedule.interval(
+            settings.every,
+            service.and_then(|one| one.spec.pause_percent()),
+        );
+        let is_slowed = interval > settings.every;
+        self.report.slowed_to = if is_slowed { interval } else { Duration::ZERO };
+        if let Some(round) = self
+            .round
+            .take_if(|round| !round.advance(known, out, jobs, copied))
+        {
+            let (made, trouble) = round.finish(known, out, copied);
+            if trouble.is_some() && (made.is_empty() || !is_slowed) {
+                self.schedule.retry(now);
             }
+            record_trouble(desired, out, &self.slot, trouble);
         }
-        if self.jobs.is_empty() {
-            while self.served.len() + self.jobs.len() < settings.count
-                && let Some(keeper) = self.waiting.pop()
-            {
-                let (job, copy) = self.job_for(known, keeper, copied);
-                self.jobs.push((jobs.start(out, job), keeper, copy));
-            }
+        let is_first = copies::copies_of_group(desired, &self.group).is_empty();
+        self.schedule
+            .note_setup(is_first && writers == Writers::SettingUp, now);
+        if self.round.is_none() && jobs.is_due(self.schedule.next_at(interval), now) {
+            self.schedule.begin(is_first, now);
+            self.round = Some(Round::new(known, &self.slot, &self.group));
+            jobs.is_due(now + Duration::from_millis(1), now);
         }
-        !self.jobs.is_empty()
     }
 
-    /// The job for a keeper, and the record that it gets.
-    fn job_for(
-        &self,
-        known: &Knowledge,
-        keeper: NodeId,
-        (slot, group, settings): Copied<'_>,
-    ) -> (SnapshotJob, CopyRecord) {
-        let desired = &known.desired;
-        let generation = desired
-            .catalog
-            .home(slot)
-            .map_or(0, |home| home.generation());
-        let mut copies = copies::copies_of(desired, slot).into_iter();
-        let previous = copies.find(|(node, one)| *node == keeper && one.generation == generation);
-        // A slot that has joined the group since needs a record, too, even if no file has changed.
-        let has_record = |slot| {
-            copies::copies_of(desired, slot)
-                .iter()
-                .any(|(node, _)| *node == keeper)
-        };
-        let previous = previous.filter(|_| group.slots.iter().all(has_record));
-        let work = SnapshotWork::Take {
-            keeper,
-            previous: previous.map(|(_, record)| record.snapshot.clone()),
-            settings: Copies {
-                before: settings.before.clone().filter(|_| !self.has_run_command),
-                ..settings.clone()
-            },
-        };
-        let job = copies::job(desired, slot, group, work);
-        let record = CopyRecord {
-            taken_at: copies::millis(known.clock.now.wall),
-            generation,
-            number: self.number,
-            volumes: job
-                .volumes
-                .iter()
-                .map(|one| one.volume.name.clone())
-                .collect(),
-            ..CopyRecord::default()
-        };
-        (job, record)
-    }
-
-    /// Records the result of a job.
-    fn note(
+    fn make_last_copy(
         &mut self,
         known: &Knowledge,
         out: &mut Outbox,
-        group: &Group,
-        (keeper, copy): (NodeId, CopyRecord),
-        result: SnapshotResult,
+        jobs: &mut Jobs,
+        settings: &Copies,
+        writers: Writers,
     ) {
-        let snapshot = match result {
-            Ok(snapshot) => snapshot,
-            Err(failure) => {
-                let keeper = known.desired.name_for_people(&keeper);
-                self.trouble
-                    .get_or_insert(format!("no new copy: {} (for {keeper})", failure.reason));
-                return;
-            }
+        let now = known.clock.now.monotonic;
+        if writers != Writers::Stopped {
+            // An engine that returns may have a task that this run of the agent did not know.
+            self.report.last_copies.clear();
+            self.round
+                .take()
+                .into_iter()
+                .for_each(|round| round.cancel(out, jobs));
+            jobs.is_due(now + PACE, now);
+            return;
+        }
+        if !self.owes_last_copy() {
+            return;
+        }
+        // There is no task to pause, and every second counts.
+        let settings = Copies {
+            before: None,
+            pause_max: Duration::ZERO,
+            rate_max: 0,
+            ..settings.clone()
         };
-        self.served.push(keeper);
-        let Some(snapshot) = snapshot else {
+        let copied = (&self.slot, &self.group, &settings);
+        self.round
+            .get_or_insert_with(|| Round::new(known, &self.slot, &self.group));
+        let Some(round) = self
+            .round
+            .take_if(|round| !round.advance(known, out, jobs, copied))
+        else {
             return;
         };
-        self.has_run_command = true;
-        for slot in &group.slots {
-            let copy = CopyRecord {
-                snapshot: snapshot.clone(),
-                first_used_at: copies::first_used_at(&known.desired, slot),
-                ..copy.clone()
-            };
-            record(
-                &known.desired,
-                out,
-                slot,
-                (keeper, CopyTopic::Kept),
-                Some(&copy),
-            );
-        }
-    }
-
-    /// Ends the round. Returns why the slot has too few copies.
-    fn finish(
-        self,
-        known: &Knowledge,
-        out: &mut Outbox,
-        (slot, group, settings): Copied<'_>,
-    ) -> Option<String> {
-        let desired = &known.desired;
-        if self.served.len() < settings.count {
-            let missing = settings.count - self.served.len();
-            let keepers = if desired.catalog.per_zone().contains(&slot.0) {
-                "nodes in the zone"
-            } else {
-                "managers"
-            };
-            let few = || {
-                format!(
-                    "{missing} of {} copies can't be made: there are too few other {keepers}, or some are down",
-                    settings.count
-                )
-            };
-            return Some(self.trouble.unwrap_or_else(few));
-        }
-        // Other nodes only have older copies now. Their snapshots stay until a user removes them.
-        let kept = desired
-            .catalog
-            .copies()
-            .of(&desired.catalog.data_slot(slot), CopyTopic::Kept);
-        for (node, _) in kept.filter(|(node, _)| !self.served.contains(node)) {
-            for slot in &group.slots {
-                record(desired, out, slot, (node, CopyTopic::Kept), None);
+        let (made, trouble) = round.finish(known, out, copied);
+        tracing::info!(slot = %copies::name_of(&known.desired, &self.slot, &self.group), copies = made.len(), trouble, "the last copy of a slot's volumes has ended");
+        if let Some(departure) = self.departure.as_mut().filter(|_| made.is_empty()) {
+            departure.attempts += 1;
+            jobs.is_due(now + PACE, now);
+            if departure.attempts == ATTEMPTS_MAX {
+                (self.report.failure, self.failed_at) = (trouble.unwrap_or_default(), now);
             }
         }
-        None
+        self.report.last_copies = made;
     }
-}
-
-/// The living nodes that may keep copies of a slot, the best last. Nodes that have a copy need only the changes, so they
-/// are best. Then come the nodes that could run the slot, by their rank for it.
-fn keepers(known: &Knowledge, slot: &SlotKey) -> Vec<NodeId> {
-    let spec = known
-        .desired
-        .catalog
-        .services()
-        .get(&slot.0)
-        .map(|one| &one.spec);
-    let copies = copies::copies_of(&known.desired, slot);
-    let nodes = known.placing.input.nodes.iter();
-    let nodes = nodes.filter(|(id, _)| {
-        known.desired.may_keep_data(id, slot.0)
-            && **id != known.me()
-            && known.nodes.presence.is_alive(id)
-    });
-    let mut nodes: Vec<_> = nodes.collect();
-    nodes.sort_by_cached_key(|(id, node)| {
-        let copy = copies.iter().find(|(keeper, _)| keeper == *id);
-        let may_run = spec.is_some_and(|spec| placement::may_run(spec, **id, node));
-        let score = placement::score(slot.0, slot.1, **id, node.weight());
-        Reverse((copy.map(|(_, record)| record.age_key()), may_run, score))
-    });
-    // If a few keepers fail, the cause is probably on this node.
-    let tried = spec
-        .and_then(|spec| spec.copies())
-        .map_or(0, |settings| settings.count + 2);
-    nodes
-        .into_iter()
-        .take(tried)
-        .rev()
-        .map(|(id, _)| *id)
-        .collect()
 }

@@ -1,0 +1,163 @@
+//! Restores snapshots: finds the slots whose data they have, and the machines that get it.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use shoal_api_types::{
+    jobs::{Job, ListedSnapshot},
+    objects::Volume,
+};
+use shoal_client::error::CliError;
+use shoal_scheduler::{
+    task::Slot,
+    volume::{SavedVolume, saved_volumes, short_id},
+};
+
+use super::{all, find, name_of, own_zone, seconds_of};
+use crate::{
+    format::words::harmless,
+    restoring::{self, Machine, Restore},
+    session::Session,
+};
+
+/// Replaces the data of slots with the snapshots that have these ids.
+pub(crate) async fn run(
+    session: &mut Session,
+    ids: &[String],
+    node: Option<&str>,
+) -> Result<(), CliError> {
+    let (all, mut restores, mut specs) = (all(session, None).await?, Vec::new(), Vec::new());
+    for id in ids {
+        let (restore, mut writers) = plan(session, find(&all, id)?, node, &[]).await?;
+        writers.retain(|spec| !specs.contains(spec));
+        restores.push(restore);
+        specs.extend(writers);
+    }
+    restoring::fetch(session, &restores).await?;
+    restoring::replace_volumes(session, &restores, &specs).await?;
+    restoring::start(session, &restores, &specs).await
+}
+
+/// The restore of a snapshot, and the specs of the services that write to its volumes. `earlier`: specs that count in
+/// place of the present ones.
+pub(crate) async fn plan(
+    session: &Session,
+    (keeper, ListedSnapshot { found, .. }): &(Machine, ListedSnapshot),
+    node: Option<&str>,
+    earlier: &[Value],
+) -> Result<(Restore, Vec<Value>), CliError> {
+    let zone = own_zone(session, keeper, found).await?;
+    let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
+    let mut known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
+    let is_writer = |one: &Volume| match earlier {
+        [] => !one.is_left,
+        _ => {
+            !one.is_copy
+                && !one.slot().is_empty()
+                && earlier.iter().any(|spec| spec["Name"] == one.service)
+        }
+    };
+    known.retain(|one| is_writer(one) && found.volumes.contains(&name_of(one)));
+    let own = known
+        .iter()
+        .find(|one| one.service == name && one.slot() == slot);
+    // The service after which the snapshot is named may have been removed since.
+    let has_gone = earlier.is_empty()
+        && !known.is_empty()
+        && restoring::service(session, name).await?.is_none();
+    let home = own
+        .or(known.first().filter(|_| has_gone))
+        .map(|one| one.node_id.as_str());
+    let others = known
+        .iter()
+        .filter(|one| Some(one.node_id.as_str()) == home);
+    let mut slots = Vec::from_iter((!has_gone).then(|| (name.to_owned(), slot.parse().ok())));
+    for other in others.map(|one| (one.service.clone(), one.slot().parse().ok())) {
+        if !slots.contains(&other) {
+            slots.push(other);
+        }
+    }
+    let (specs, mut volumes) = specs_and_volumes(session, &slots, earlier).await?;
+    volumes.retain(|one| found.volumes.contains(&one.volume.name));
+    if volumes.is_empty() {
+        let names = found.volumes.join(", ");
+        return Err(CliError::failed(harmless(&format!(
+            "no slot of service {name} writes to the snapshot's volumes: {names}"
+        ))));
+    }
+    let mut machines = restoring::machines(session).await?;
+    machines.retain(|one| zone.is_none_or(|zone| zone == crate::zone::of(&one.object)));
+    let is_free = |machine: &&Machine| {
+        Some(machine.id.as_str()) == home || known.iter().all(|one| one.node_id != machine.id)
+    };
+    let machine = match node {
+        Some(node) => Some(restoring::chosen(&machines, node)?).filter(is_free),
+        None => {
+            let free = machines.iter().filter(|one| one.is_ready).filter(is_free);
+            free.min_by_key(|one| {
+                (
+                    Some(one.id.as_str()) != home,
+                    !one.is_active,
+                    one.id != keeper.id,
+                )
+            })
+        }
+    };
+    let machine = machine.ok_or_else(|| {
+        let (names, place) = (harmless(&found.volumes.join(", ")), node.unwrap_or("each manager that is up"));
+        CliError::failed(format!("{place} has another slot's data in a volume with the same name: {names}. Use another machine"))
+    })?;
+    let fetch = Job::FetchCopy {
+        keeper: keeper.id.clone(),
+        snapshot: found.name.clone(),
+        volumes: volumes.clone(),
+    };
+    let restore = Restore {
+        slots,
+        volumes,
+        machine: machine.clone(),
+        fetch,
+        id: short_id(&found.name),
+        taken_at: seconds_of(found),
+    };
+    Ok((restore, specs))
+}
+
+/// The specs of the services with these slots, and the volumes to which the slots write.
+async fn specs_and_volumes(
+    session: &Session,
+    slots: &[(String, Option<u64>)],
+    earlier: &[Value],
+) -> Result<(Vec<Value>, Vec<SavedVolume>), CliError> {
+    let (mut specs, mut volumes) = (BTreeMap::new(), BTreeMap::new());
+    for (name, slot) in slots {
+        let missing = || {
+            CliError::failed(harmless(&format!(
+                "there is no service {name}: deploy it first"
+            )))
+        };
+        let json = match earlier.iter().find(|spec| spec["Name"] == *name) {
+            Some(spec) => spec.clone(),
+            None => restoring::resumed(
+                restoring::service(session, name)
+                    .await?
+                    .ok_or_else(missing)?
+                    .spec
+                    .json(),
+            ),
+        };
+        let spec = &restoring::read(&json);
+        let slot = slot.filter(|slot| *slot > 0 && !spec.mode.is_global() && !spec.mode.is_job());
+        for saved in slot
+            .into_iter()
+            .flat_map(|slot| saved_volumes(spec, Slot::Number(slot), ""))
+        {
+            volumes.entry(saved.volume.name.clone()).or_insert(saved);
+        }
+        specs.insert(name, json);
+    }
+    Ok((
+        specs.into_values().collect(),
+        volumes.into_values().collect(),
+    ))
+}

@@ -1,0 +1,86 @@
+//! Reads one file out of a snapshot, of any size.
+
+use shoal_api_types::jobs::{FileRequest, FileSource};
+use shoal_runtime::docker::SINGLE_FILE;
+use shoal_scheduler::volume::CopyFailure;
+use tokio::sync::mpsc;
+
+use super::restic::{Restic, Run};
+use crate::{Shared, Storage, repository};
+
+/// A piece of a file. After an error, the file is not complete.
+pub(super) type Piece = Result<Vec<u8>, CopyFailure>;
+
+impl Storage {
+    /// Sends the pieces of a file, until the receiver is dropped. A folder is sent as a tar archive.
+    pub fn extract(&self, request: FileRequest) -> mpsc::Receiver<Result<Vec<u8>, CopyFailure>> {
+        let (shared, (pieces, receiver)) = (self.0.clone(), mpsc::channel(4));
+        self.0.threads.spawn(async move {
+            let sent = shared
+                .stop
+                .run_until_cancelled(send(&shared, request, &pieces))
+                .await;
+            if let Err(failure) = sent.unwrap_or_else(|| {
+                Err(CopyFailure::interruption(
+                    "the agent is stopping".to_owned(),
+                ))
+            }) {
+                // The user may have gone.
+                let _ = pieces.send(Err(failure)).await;
+            }
+        });
+        receiver
+    }
+}
+
+async fn send(
+    shared: &Shared,
+    FileRequest {
+        source,
+        volume,
+        path,
+    }: FileRequest,
+    pieces: &mpsc::Sender<Piece>,
+) -> Result<(), CopyFailure> {
+    let (repository, id) = match source {
+        FileSource::Backup {
+            repository,
+            snapshot,
+        } => (repository, snapshot),
+        FileSource::Copy { keeper, snapshot } => {
+            let keeper = keeper
+                .parse()
+                .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
+            let (name, id) = repository::split(&snapshot)?;
+            (shared.copies_on(keeper, name)?, id.to_owned())
+        }
+    };
+    // A volume may stand for a single file.
+    for path in Vec::from_iter(
+        path.is_empty()
+            .then_some(SINGLE_FILE)
+            .into_iter()
+            .chain([path.as_str()]),
+    ) {
+        let run = Run::of([
+            "dump",
+            "--no-lock",
+            "--quiet",
+            &id.replace('-', ""),
+            &format!("/{volume}/{path}"),
+        ]);
+        match Restic(shared, &repository)
+            .run(Run {
+                output: Some(pieces),
+                ..run
+            })
+            .await
+        {
+            Err(failure) if failure.reason.contains("not found in snapshot") => {}
+            sent => return sent.map(drop),
+        }
+    }
+    Err(CopyFailure::lasting(format!(
+        "the snapshot has no file {path} in volume {volume}"
+    )))
+}

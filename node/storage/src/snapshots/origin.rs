@@ -1,0 +1,82 @@
+//! Finds out whether a restore has lost anything. If not, the old home need not set its data aside, and nobody is warned.
+//!
+//! A copy has the fingerprint of the home's files as a tag. The node that restores it notes this fingerprint, and the old
+//! home later compares its files with it.
+
+use std::{fs, io, path::PathBuf};
+
+use super::restic::{Listed, Restic, Run};
+use crate::{
+    Shared,
+    files::{self, Fingerprint},
+    wire::{self, Request},
+};
+
+const TAG: &str = "files";
+
+/// `files` must be from before the snapshot.
+pub(super) fn tag(files: &Fingerprint) -> Option<String> {
+    Some(format!("{TAG}={}", files.hash?))
+}
+
+pub(super) async fn of_snapshot(restic: Restic<'_>, id: &str) -> Option<u64> {
+    let listed = restic
+        .run(Run::of(["snapshots", "--json", "--no-lock", id]))
+        .await
+        .ok()?;
+    serde_json::from_slice::<Vec<Listed>>(&listed)
+        .ok()?
+        .first()?
+        .tag(TAG)?
+        .parse()
+        .ok()
+}
+
+fn note_of(shared: &Shared, slot: &str) -> PathBuf {
+    shared
+        .data_dir
+        .join("origins")
+        .join(blake3::hash(slot.as_bytes()).to_hex().as_str())
+}
+
+/// Notes from which files the data of a slot on this machine descends.
+pub(super) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Result<()> {
+    let note = note_of(shared, slot);
+    note.parent().map_or(Ok(()), fs::create_dir_all)?;
+    fs::write(
+        note,
+        origin.map(|hash| hash.to_string()).unwrap_or_default(),
+    )
+}
+
+pub(crate) fn noted(shared: &Shared, slot: &str) -> Option<u64> {
+    fs::read_to_string(note_of(shared, slot)).ok()?.parse().ok()
+}
+
+/// Whether the present data of a slot is known to descend from exactly the files in these folders.
+pub(super) async fn is_continued(shared: &Shared, slot: &str, folders: Vec<PathBuf>) -> bool {
+    let home = shared
+        .overview
+        .borrow()
+        .copied
+        .iter()
+        .find(|one| one.name == slot)
+        .and_then(|one| one.home.parse().ok());
+    let Some(home) = home else {
+        return false;
+    };
+    let Ok(Some(origin)) = wire::ask(
+        shared,
+        home,
+        &Request::Origin {
+            slot: slot.to_owned(),
+        },
+    )
+    .await
+    else {
+        return false;
+    };
+    files::blocking(move || Fingerprint::of(&folders))
+        .await
+        .is_ok_and(|own| own.hash == Some(origin))
+}

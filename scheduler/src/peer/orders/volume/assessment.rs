@@ -1,0 +1,249 @@
+//! Collects what the [rule for recovery](crate::recovery) needs to know about a group of volumes.
+
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
+
+use shoal_membership::NodeId;
+
+use super::{copies, group::Group};
+use crate::{
+    observed::{GroupReport, Phase},
+    peer::{Knowledge, knowledge::leased::lease_of},
+    reconcile::SlotKey,
+    recovery::{Home, NewestCopy, Silence, Situation, Standby},
+    spec::{Copies, ServiceSpec},
+    task::ServiceId,
+    view::NodeStatus,
+    volume::{CopyRecord, CopyTopic, short_id},
+};
+
+/// A copy on a node that is up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::peer) struct Available {
+    pub(in crate::peer) keeper: NodeId,
+    pub(in crate::peer) record: CopyRecord,
+    /// Whether it was made after the tasks had stopped.
+    pub(in crate::peer) is_last: bool,
+}
+
+/// A group of volumes, as this node sees it.
+pub(in crate::peer) struct Assessment {
+    pub(in crate::peer) situation: Situation,
+    /// What its home reports.
+    pub(in crate::peer) report: GroupReport,
+    /// The best first.
+    pub(in crate::peer) copies: Vec<Available>,
+    /// The nodes that could take the data, in the order in which they try. For a healthy home, nobody looks for them.
+    pub(in crate::peer) standbys: Vec<NodeId>,
+}
+
+fn is_up(known: &Knowledge, node: &NodeId) -> bool {
+    *node == known.me() || known.nodes.presence.is_alive(node)
+}
+
+impl Assessment {
+    /// The argument is an item of [`copies::copied_groups`].
+    pub(in crate::peer) fn of(
+        known: &Knowledge,
+        (slot, group, settings): &(SlotKey, Group, Copies),
+    ) -> Self {
+        let (desired, name) = (&known.desired, copies::name_of(&known.desired, slot, group));
+        let data = known.nodes.data_of(&known.clock, &group.from);
+        let report = data.groups.into_iter().find(|(other, _)| *other == name);
+        let report = report.unwrap_or_default().1;
+        let majority_since = known.majority_since(desired.catalog.per_zone().contains(&slot.0));
+        let (copies, absent): (Vec<_>, Vec<_>) = all_copies(known, group, &report)
+            .into_iter()
+            .partition(|copy| is_up(known, &copy.keeper));
+        let absent = BTreeSet::from_iter(
+            absent
+                .iter()
+                .map(|copy| copy.keeper)
+                .filter(|keeper| *keeper != group.from),
+        );
+        let spec = desired.catalog.services().get(&slot.0).map(|one| &one.spec);
+        let situation = Situation {
+            subject: spec
+                .map_or("", |spec| spec.stack().unwrap_or(&spec.name))
+                .to_owned(),
+            home_name: desired.name_for_people(&group.from),
+            home: home(known, group.from, (&report, data.reboots), majority_since),
+            restore_after: settings
+                .restore_after
+                .filter(|_| leases_of(known, group).is_some()),
+            has_majority: majority_since.is_some(),
+            copy: copies
+                .iter()
+                .find(|copy| copy.keeper != group.from)
+                .map(|copy| NewestCopy {
+                    id: short_id(&copy.record.snapshot),
+                    taken_at: Duration::from_millis(copy.record.taken_at),
+                    is_last: copy.is_last,
+                }),
+            absent_keepers: absent
+                .iter()
+                .map(|node| desired.name_for_people(node))
+                .collect(),
+            standby: Standby::Steady,
+        };
+        let mut assessment = Self {
+            situation,
+            report,
+            copies,
+            standbys: Vec::new(),
+        };
+        if assessment.situation.home != Home::Healthy {
+            assessment.find_standbys(known, slot, group);
+        }
+        assessment
+    }
+
+    pub(in crate::peer) fn find_standbys(
+        &mut self,
+        known: &Knowledge,
+        slot: &SlotKey,
+        group: &Group,
+    ) {
+        let (desired, catalog) = (&known.desired, &known.desired.catalog);
+        let (mut nodes, obstacle) = group.targets(desired, &known.placing, slot);
+        let mut obstacle = obstacle.map(|(_, words)| words);
+        let is_sick = matches!(self.situation.home, Home::Sick { .. });
+        nodes.retain(|node| is_up(known, node));
+        nodes.retain(|node| {
+            let is_old = is_sick
+                && catalog
+                    .member(node)
+                    .is_some_and(|one| one.facts.lacks_level(ServiceSpec::RECOVERY_LEVEL));
+            let why = known
+                .sickness_of(node)
+                .or_else(|| is_old.then(|| "Shoal needs an upgrade".to_owned()));
+            if let Some(why) = &why {
+                obstacle = Some(format!("on {}, {why}", desired.name_for_people(node)));
+            }
+            why.is_none()
+        });
+        let failure = |node: &NodeId| {
+            let mut troubles = catalog
+                .copies()
+                .of(&catalog.data_slot(slot), CopyTopic::Trouble);
+            troubles
+                .find(|(other, _)| other == node)
+                .map(|(_, record)| record.trouble.clone())
+        };
+        let was_sick = |node: &NodeId| known.nodes.data_of(&known.clock, node).was_sick;
+        // The keeper of the newest copy needs no network for the restore.
+        nodes.sort_by_cached_key(|node| {
+            let own = self.copies.iter().position(|copy| copy.keeper == *node);
+            (
+                failure(node).is_some(),
+                was_sick(node),
+                own.unwrap_or(usize::MAX),
+            )
+        });
+        let voters = known.leased.voters_of(catalog.per_zone().contains(&slot.0));
+        let lacks_votes = self.situation.has_majority
+            && voters.is_some_and(|voters| {
+                !voters.has_majority(|voter| {
+                    is_up(known, &voter.node)
+                        && !known.nodes.data_of(&known.clock, &voter.node).has_bad_disk
+                })
+            });
+        self.situation.standby = match nodes.first().map(|best| (failure(best), was_sick(best))) {
+            None => Standby::Missing(
+                obstacle
+                    .unwrap_or_else(|| "no other manager that is up may run the task".to_owned()),
+            ),
+            Some(_) if lacks_votes => {
+                Standby::Failed("too few voters can write to their disks".to_owned())
+            }
+            Some((Some(why), _)) => Standby::Failed(why),
+            Some((None, true)) => Standby::Unsteady,
+            Some((None, false)) => Standby::Steady,
+        };
+        self.standbys = nodes;
+    }
+}
+
+/// The last copies that the home reports, and then those in the registry.
+fn all_copies(known: &Knowledge, group: &Group, report: &GroupReport) -> Vec<Available> {
+    let generation = group.generation(&known.desired);
+    let last = report
+        .last_copies
+        .iter()
+        .filter(|copy| copy.generation == generation);
+    let last = last.map(|copy| Available {
+        keeper: copy.keeper,
+        record: CopyRecord {
+            snapshot: copy.snapshot.clone(),
+            taken_at: copy.taken_at,
+            generation,
+            volumes: copy.volumes.clone(),
+            ..CopyRecord::default()
+        },
+        is_last: true,
+    });
+    let recorded = copies::copies_of_group(&known.desired, group).into_iter();
+    let mut all = Vec::from_iter(last.chain(recorded.map(|(keeper, record)| Available {
+        keeper,
+        record: record.clone(),
+        is_last: false,
+    })));
+    all.sort_by_key(|copy| (copy.rank(), copy.keeper));
+    all
+}
+
+impl Available {
+    /// The newest copies have the lowest rank.
+    pub(in crate::peer) const fn rank(&self) -> Reverse<(bool, (u64, u64))> {
+        Reverse((self.is_last, self.record.age_key()))
+    }
+}
+
+fn home(
+    known: &Knowledge,
+    node: NodeId,
+    (report, reboots): (&GroupReport, bool),
+    majority_since: Option<Duration>,
+) -> Home {
+    if known.desired.catalog.member(&node).is_none() {
+        return Home::Removed;
+    }
+    let has_left = known.nodes.phase_of(&known.clock, &node) == Phase::Leaving;
+    let is_gone = matches!(
+        known.nodes.status_of(&known.clock, &node),
+        NodeStatus::Down | NodeStatus::Unknown
+    );
+    if is_gone || has_left {
+        let lost_at = known.nodes.presence.changed_at(&node);
+        let since = majority_since
+            .filter(|_| is_gone)
+            .map(|since| since.max(lost_at.unwrap_or_default()));
+        return Home::Silent {
+            missed_for: since.map_or(Duration::ZERO, |since| {
+                known.clock.now.monotonic.saturating_sub(since)
+            }),
+            cause: match (has_left, reboots) {
+                (true, true) => Silence::Reboot,
+                _ if is_gone && lost_at <= majority_since => Silence::Unwitnessed,
+                (true, false) => Silence::Shutdown,
+                (false, _) => Silence::Sudden,
+            },
+        };
+    }
+    match report.sickness.is_empty() {
+        true => Home::Healthy,
+        false => Home::Sick {
+            why: report.sickness.clone(),
+            persistence: report.persistence,
+            is_readable: !report.is_unreadable,
+            failure: Some(report.failure.clone()).filter(|words| !words.is_empty()),
+        },
+    }
+}
+
+/// The leases of all slots of a group. `None`: a slot needs none, so its task may still run on a missing node.
+pub(in crate::peer) fn leases_of(known: &Knowledge, group: &Group) -> Option<BTreeSet<ServiceId>> {
+    let leases = group.slots.iter().map(|(service, slot)| {
+        lease_of(&known.desired.catalog.services().get(service)?.spec, *slot)
+    });
+    leases.collect()
+}

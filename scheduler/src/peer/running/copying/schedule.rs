@@ -1,0 +1,73 @@
+//! Says when a group of volumes gets its next regular copy.
+
+use std::time::Duration;
+
+/// The time from a change of the group, or from the end of its set-up, to its next round.
+const FIRST_AFTER: Duration = Duration::from_secs(5);
+/// Without a health check, nobody knows when a set-up has ended. So the first copy is soon replaced.
+const SECOND_AFTER: Duration = Duration::from_secs(30);
+/// After a failure, the next round begins at most this much later.
+const AGAIN_AFTER: Duration = Duration::from_secs(60);
+/// A task that never becomes healthy gets its first copy after this time.
+const SETUP_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// All times are monotonic.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    began_at: Duration,
+    /// The time of a round ahead of the regular one.
+    early_at: Option<Duration>,
+    setup_since: Option<Duration>,
+    /// Whether a user waits for a round.
+    pub(super) is_wanted: bool,
+    /// A moving average of the pauses. One slow pause should not leave the data without copies for long.
+    pause: Duration,
+}
+
+impl Schedule {
+    /// The keepers lack the group's present volumes.
+    pub(super) fn restart(&mut self, now: Duration) {
+        (self.began_at, self.early_at) = (now, Some(now + FIRST_AFTER));
+    }
+
+    /// Notes whether a task is setting up data that has no copy yet. A copy of half a set-up would not start.
+    pub(super) fn note_setup(&mut self, is_under_way: bool, now: Duration) {
+        if is_under_way {
+            self.setup_since.get_or_insert(now);
+        } else if self.setup_since.take().is_some() {
+            self.restart(now);
+        }
+    }
+
+    pub(super) fn note_pause(&mut self, pause: Duration) {
+        self.pause = (self.pause + pause) / 2;
+    }
+
+    pub(super) fn begin(&mut self, is_first: bool, now: Duration) {
+        (self.began_at, self.is_wanted) = (now, false);
+        self.early_at = is_first.then(|| now + SECOND_AFTER);
+    }
+
+    pub(super) fn retry(&mut self, now: Duration) {
+        self.early_at.get_or_insert(now + AGAIN_AFTER);
+    }
+
+    /// The time between two rounds: `every`, or the multiple of it with which pauses take at most `percent` of the time.
+    pub(super) fn interval(&self, every: Duration, percent: Option<u32>) -> Duration {
+        let least = percent.map_or(Duration::ZERO, |percent| self.pause * 100 / percent);
+        let factor = least.as_millis().div_ceil(every.as_millis().max(1)).max(1);
+        every.saturating_mul(factor.try_into().unwrap_or(u32::MAX))
+    }
+
+    pub(super) fn next_at(&self, interval: Duration) -> Duration {
+        if self.is_wanted {
+            return Duration::ZERO;
+        }
+        let at = self
+            .began_at
+            .saturating_add(interval)
+            .min(self.early_at.unwrap_or(Duration::MAX));
+        self.setup_since
+            .map_or(at, |since| at.max(since + SETUP_TIME_MAX))
+    }
+}

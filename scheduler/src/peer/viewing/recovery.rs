@@ -1,0 +1,148 @@
+//! Shows users what the [rule for recovery](crate::recovery) does with their data.
+
+use crate::{
+    peer::{
+        Knowledge,
+        orders::volume::{assessment::Assessment, copies},
+    },
+    reconcile::SlotKey,
+    recovery::{CopiedData, DataOverview, Home, Obstacle, Step},
+    spec::ServiceSpec,
+    view::{ClusterView, PendingSlot, harmless},
+};
+
+pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
+    let (desired, catalog) = (&known.desired, &known.desired.catalog);
+    let copied = copies::copied_groups(desired).into_iter().map(|copied| {
+        let Assessment {
+            situation, report, ..
+        } = Assessment::of(known, &copied);
+        let (slot, group, _) = copied;
+        CopiedData {
+            name: copies::name_of(desired, &slot, &group),
+            services: group.slots.iter().map(|slot| slot.0).collect(),
+            home: group.from.to_string(),
+            volumes: group.volumes.into_keys().collect(),
+            step: situation.step(),
+            words: situation.words(),
+            restorable: situation
+                .copy
+                .as_ref()
+                .filter(|_| !situation.is_readable())
+                .map(|copy| copy.id.clone()),
+            lacks_voters: !situation.has_majority && situation.restore_after.is_some(),
+            slowed_to: Some(report.slowed_to).filter(|time| !time.is_zero()),
+        }
+    });
+    let mut other_writers = Vec::new();
+    for (slot, node) in catalog
+        .homes()
+        .filter_map(|(slot, home)| Some((slot, home.node.parse().ok()?)))
+    {
+        let is_up = node == known.me() || known.nodes.presence.is_alive(&node);
+        let mut reported = known
+            .nodes
+            .data_of(&known.clock, &node)
+            .other_writers
+            .into_iter();
+        if let Some((id, container)) = reported.find(|(id, _)| is_up && *id == slot.0)
+            && let Some(service) = catalog.services().get(&id)
+        {
+            let (node, name) = (desired.name_for_people(&node), &service.spec.name);
+            other_writers.push((id, harmless(&format!(
+                "container {container} on {node} is no task, but may write to the data of service {name}. Two databases on the same files destroy them. To stop it, type on {node}: docker stop {container}"
+            ))));
+        }
+    }
+    other_writers.dedup();
+    DataOverview {
+        copied: copied.collect(),
+        other_writers,
+        can_copy_together: !catalog
+            .roster()
+            .values()
+            .any(|node| node.facts.lacks_level(ServiceSpec::RECOVERY_LEVEL)),
+    }
+}
+
+/// What would follow the death of a slot's home. `None`: the slot gets no copies.
+pub(in crate::peer) fn prospect(known: &Knowledge, slot: &SlotKey) -> Option<String> {
+    let mut groups = copies::copied_groups(&known.desired).into_iter();
+    let copied = groups.find(|(_, group, _)| {
+        group.slots.contains(slot) || group.followers(&known.placing).contains(slot)
+    })?;
+    let mut assessment = Assessment::of(known, &copied);
+    assessment.find_standbys(known, &copied.0, &copied.1);
+    Some(assessment.situation.prospect())
+}
+
+/// Gives the slots whose home has failed the words of the rule. Placement knows no copies, and would advise users to
+/// start without the data.
+pub(super) fn explain_pending(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
+    for copied in copies::copied_groups(&known.desired) {
+        let (situation, group) = (Assessment::of(known, &copied).situation, &copied.1);
+        if situation.home == Home::Healthy {
+            let own = pending
+                .iter_mut()
+                .filter(|one| group.slots.contains(&(one.service, one.slot)));
+            for one in own.filter(|_| situation.copy.is_some()) {
+                one.reason
+                    .truncate(one.reason.find(". To start without").unwrap_or(usize::MAX));
+            }
+            continue;
+        }
+        let has_no_copy = situation.step() == Step::Blocked(Obstacle::NoCopy)
+            && situation.absent_keepers.is_empty();
+        let is_stopped = matches!(situation.step(), Step::LastCopy | Step::Restore);
+        for key @ (service, slot) in group
+            .slots
+            .iter()
+            .copied()
+            .chain(group.followers(&known.placing))
+        {
+            let reason = situation.words();
+            match pending
+                .iter_mut()
+                .find(|one| (one.service, one.slot) == key)
+            {
+                Some(one) if has_no_copy => one.reason += "; no machine that is up has a copy",
+                Some(one) => one.reason = reason,
+                None if is_stopped
+                    && group.slots.contains(&key)
+                    && known.desired.catalog.has_slot(&key) =>
+                {
+                    pending.push(PendingSlot {
+                        service,
+                        slot,
+                        reason,
+                    })
+                }
+                None => {}
+            }
+        }
+    }
+}
+
+/// Adds the warnings, and what needs a person although no slot is pending.
+pub(super) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
+    let overview = overview(known);
+    view.warnings.extend(overview.warnings());
+    for data in overview
+        .copied
+        .iter()
+        .filter(|one| matches!(one.step, Step::Alone | Step::Blocked(_)))
+    {
+        let is_pending = view
+            .pending
+            .iter()
+            .any(|one| data.services.contains(&one.service));
+        let mut all = view.copies.iter_mut();
+        if let Some(first) = all.find(|one| {
+            !is_pending
+                && data.services.contains(&one.service)
+                && one.home == data.home.parse().ok()
+        }) {
+            first.troubles.insert(0, data.words.clone());
+        }
+    }
+}

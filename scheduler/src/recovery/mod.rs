@@ -1,0 +1,204 @@
+//! The one rule for data with copies whose machine, its home, fails. In this order, the data:
+//!
+//! 1. stays at a healthy home;
+//! 2. leaves a sick home in a last copy, which is made after its tasks have stopped and so has all writes;
+//! 3. is replaced by the newest copy, if it can't be read, or if most voters have missed the home for the whole wait.
+//!
+//! The home, the standby nodes and all that users see evaluate the same function. It only says what should happen.
+//! Leases keep two nodes from writing, even if they see different situations.
+
+mod findings;
+mod overview;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::time::Duration;
+
+pub use findings::{DiskFault, Finding, OtherWriter};
+pub use overview::{CopiedData, DataOverview};
+use serde::{Deserialize, Serialize};
+
+use crate::observed::Persistence;
+
+/// The least time that a home gets if it is probably booting. That includes a check of its file systems.
+pub const BOOT_TIME: Duration = Duration::from_secs(300);
+
+/// All that the rule and its words depend on.
+#[derive(Clone, Debug)]
+pub(crate) struct Situation {
+    /// The name for `shoal recover`: that of the project, or of the service.
+    pub(crate) subject: String,
+    pub(crate) home_name: String,
+    pub(crate) home: Home,
+    /// `None`: only users restore copies.
+    pub(crate) restore_after: Option<Duration>,
+    /// Whether this node reaches most voters.
+    pub(crate) has_majority: bool,
+    /// The newest copy on a node that is up.
+    pub(crate) copy: Option<NewestCopy>,
+    /// The names of the nodes that have a copy, but are down.
+    pub(crate) absent_keepers: Vec<String>,
+    pub(crate) standby: Standby,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Home {
+    Healthy,
+    /// Its agent answers, but its container engine or a disk has failed.
+    Sick {
+        why: String,
+        persistence: Persistence,
+        is_readable: bool,
+        /// Why its attempt to make a last copy has failed.
+        failure: Option<String>,
+    },
+    Silent {
+        /// For how long most voters have missed it without a break.
+        missed_for: Duration,
+        cause: Silence,
+    },
+    /// A user has removed it from the cluster.
+    Removed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Silence {
+    /// It vanished while most voters were in contact.
+    Sudden,
+    /// It was missing when most voters met, as after a blackout or an outage of the network.
+    Unwitnessed,
+    Shutdown,
+    Reboot,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NewestCopy {
+    /// Its id for users.
+    pub(crate) id: String,
+    /// Wall time since 1970.
+    pub(crate) taken_at: Duration,
+    /// Whether it was made after the tasks had stopped.
+    pub(crate) is_last: bool,
+}
+
+/// The best node that could take the data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Standby {
+    Steady,
+    /// It was sick a short while ago.
+    Unsteady,
+    /// It has tried, and has failed for this reason.
+    Failed(String),
+    /// There is none, for this reason.
+    Missing(String),
+}
+
+/// What happens to the data now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Step {
+    /// It stays at its healthy home.
+    Stay,
+    /// The same, but its tasks can't run: the home can't tell the other voters' death from a partition.
+    Alone,
+    /// The sick home gets time to recover.
+    AwaitHealth,
+    /// The silent home gets time to return.
+    AwaitReturn,
+    /// The home stops the tasks, and makes a last copy.
+    LastCopy,
+    /// A standby node restores the newest copy.
+    Restore,
+    /// Nothing happens until this changes.
+    Blocked(Obstacle),
+}
+
+/// Why data does not leave a home that has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Obstacle {
+    /// No node that is up has a copy.
+    NoCopy,
+    /// No node can take the data.
+    NoStandby,
+    /// Only users restore its copies.
+    Manual,
+    /// Most voters are missing.
+    NoMajority,
+    /// The home can read the data, but could not copy it.
+    NoLastCopy,
+}
+
+impl Situation {
+    pub(crate) fn step(&self) -> Step {
+        if self.home == Home::Healthy {
+            let can_run = self.has_majority || self.restore_after.is_none();
+            return if can_run { Step::Stay } else { Step::Alone };
+        }
+        if let Some(obstacle) = self.obstacle() {
+            return Step::Blocked(obstacle);
+        }
+        // Data would not stay long on a machine that is sick every few minutes.
+        let enough = match self.standby {
+            Standby::Unsteady => Persistence::Chronic,
+            _ => Persistence::Lasting,
+        };
+        match self.home {
+            Home::Sick { persistence, .. } if persistence < enough => Step::AwaitHealth,
+            Home::Silent { missed_for, .. } if missed_for < self.wait() => Step::AwaitReturn,
+            _ if self.is_readable() && !self.has_last_copy() => Step::LastCopy,
+            _ => Step::Restore,
+        }
+    }
+
+    fn obstacle(&self) -> Option<Obstacle> {
+        Some(match (&self.home, &self.standby) {
+            _ if self.copy.is_none() && !self.is_readable() => Obstacle::NoCopy,
+            (_, Standby::Missing(_)) => Obstacle::NoStandby,
+            // On a full disk, an app may still answer. Without its data, it loses nothing by further attempts.
+            (_, Standby::Failed(_)) if self.is_readable() => Obstacle::NoStandby,
+            _ if self.restore_after.is_none() => Obstacle::Manual,
+            _ if !self.has_majority => Obstacle::NoMajority,
+            (
+                Home::Sick {
+                    failure: Some(_), ..
+                },
+                _,
+            ) if self.is_readable() => Obstacle::NoLastCopy,
+            _ => return None,
+        })
+    }
+
+    /// Whether the present data is within reach. Then no older copy may replace it.
+    pub(crate) const fn is_readable(&self) -> bool {
+        matches!(
+            self.home,
+            Home::Healthy
+                | Home::Sick {
+                    is_readable: true,
+                    ..
+                }
+        )
+    }
+
+    fn has_last_copy(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.is_last)
+    }
+
+    /// How long most voters must miss a silent home.
+    pub(crate) fn wait(&self) -> Duration {
+        let usual = self.restore_after.unwrap_or_default();
+        match self.home {
+            Home::Silent {
+                cause: Silence::Sudden,
+                ..
+            } => usual,
+            Home::Silent {
+                cause: Silence::Shutdown,
+                ..
+            } if self.has_last_copy() => usual,
+            _ => usual.max(BOOT_TIME),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The results of the rule for a whole cluster, as drivers and the API get them.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Step;
+use crate::task::ServiceId;
+
+/// What happens to the data of a cluster, and what endangers it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct DataOverview {
+    /// The data that gets copies.
+    pub copied: Vec<CopiedData>,
+    /// The services to whose data another container may write, each with a warning.
+    pub other_writers: Vec<(ServiceId, String)>,
+    /// Whether all nodes know the settings `together` and `pause_share`.
+    pub can_copy_together: bool,
+}
+
+/// Volumes of one node that are copied and restored as a whole.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[non_exhaustive]
+pub struct CopiedData {
+    /// The slot after which its snapshots are named, such as `db.1`.
+    pub name: String,
+    /// The services that write to it.
+    pub services: Vec<ServiceId>,
+    /// The names of the volumes.
+    pub volumes: Vec<String>,
+    /// The id of the node that has it.
+    pub home: String,
+    /// What happens to it now.
+    pub step: Step,
+    /// The same for users, with advice.
+    pub words: String,
+    /// The id of the copy that a user could restore. `None`: there is none, or the present data can be read.
+    pub restorable: Option<String>,
+    /// Whether its tasks can't run until most voters are back, or replaced.
+    pub lacks_voters: bool,
+    /// The time between two copies, if long pauses have made it longer than its setting.
+    pub slowed_to: Option<Duration>,
+}
+
+impl DataOverview {
+    /// Keeps only what concerns some services.
+    pub fn retain(&mut self, is_wanted: impl Fn(&ServiceId) -> bool) {
+        self.copied
+            .retain(|one| one.services.iter().any(&is_wanted));
+        self.other_writers.retain(|(service, _)| is_wanted(service));
+    }
+
+    /// All that users should know.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let failing = self.copied.iter().filter(|one| one.step != Step::Stay);
+        let failing = failing.map(|one| format!("{}: {}", one.name, one.words));
+        let slowed = self.copied.iter().filter_map(|one| {
+            let every = crate::spec::quantity::duration_text(one.slowed_to?.as_nanos().try_into().ok()?);
+            Some(format!("{} is copied only every {every}, because each copy pauses it for long. A restore may lose that much. To copy more often, give --copy-every, or raise the volume's pause_share", one.name))
+        });
+        let writers = self.other_writers.iter().map(|(_, words)| words.clone());
+        failing.chain(writers).chain(slowed).collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! A healthy home keeps its data through outages of the network and of the power, and loses nothing by a shutdown.
+
+use shoal_scheduler::recovery::BOOT_TIME;
+
+use super::*;
+
+fn assert_stays(world: &mut World, before: &[TaskId]) {
+    pass(world, SECOND * 90);
+    assert_eq!(places(world), [0]);
+    assert!(writes(world, 0).starts_with(before));
+    assert_eq!(copies(world, 0).restore, None);
+}
+
+#[test]
+fn an_outage_of_the_switch_does_not_count_as_an_absence_of_the_home() {
+    for (seed, delay) in (0..).zip([1, 10, 60, 240]) {
+        let (mut world, before) = with_uncopied_write(seed);
+        world.links.partition(&[0], &[1, 2]);
+        world.links.partition(&[1], &[2]);
+        pass(&mut world, BOOT_TIME * 2);
+        world.links.mend();
+        world.links.partition(&[0], &[1, 2]);
+        pass(&mut world, SECOND * delay);
+        world.links.mend();
+        assert_stays(&mut world, &before);
+    }
+}
+
+#[test]
+fn after_a_blackout_the_home_gets_time_to_boot_but_not_for_ever() {
+    for returns in [true, false] {
+        let (mut world, before) = with_uncopied_write(1);
+        for machine in 0..3 {
+            world.cut_power(machine);
+        }
+        for machine in [1, 2] {
+            world.boot(machine);
+            pass(&mut world, BOOT_TIME - SECOND * 30);
+        }
+        assert_warns(&mut world, 1, "after 5m");
+        if returns {
+            world.boot(0);
+            assert_stays(&mut world, &before);
+        } else {
+            restored(&mut world, SECOND * 60);
+        }
+    }
+}
+
+#[test]
+fn a_shutdown_loses_no_write() {
+    for seed in 0..5 {
+        let (mut world, before) = with_uncopied_write(seed);
+        world.leave(0);
+        let new = restored(&mut world, SECOND * 50);
+        assert!(writes(&world, new).starts_with(&before));
+        assert!(copies(&mut world, new).restore.unwrap().is_lossless());
+    }
+}
+
+#[test]
+fn a_reboot_moves_nothing_and_its_last_copy_is_not_the_last_one_afterwards() {
+    let (mut world, before) = with_uncopied_write(2);
+    find(&mut world, 0, Finding::Reboots);
+    world.leave(0);
+    pass(&mut world, SECOND * 240);
+    assert_warns(&mut world, 1, "which is rebooting");
+    world.boot(0);
+    assert_stays(&mut world, &before);
+    world.cut_power(0);
+    let new = restored(&mut world, SECOND * 40);
+    assert!(!copies(&mut world, new).restore.unwrap().is_lossless());
+}
+
+#[test]
+fn a_restore_is_dropped_if_the_home_returns_before_its_end() {
+    let (mut world, before) = with_uncopied_write(3);
+    world.runtime.copy = SECOND * 60..=SECOND * 60;
+    world.cut_power(0);
+    pass(&mut world, SECOND * 40);
+    assert_warns(&mut world, 1, "is restoring");
+    world.boot(0);
+    assert_stays(&mut world, &before);
+}
+
+#[test]
+fn the_last_machine_is_told_the_way_that_loses_least() {
+    for (last, words) in [
+        (0, "go on alone without any loss: shoal recover db --force"),
+        (1, "start n1 if you can"),
+    ] {
+        let (mut world, _) = with_uncopied_write(4);
+        for machine in (0..3).filter(|machine| *machine != last) {
+            world.cut_power(machine);
+        }
+        pass(&mut world, BOOT_TIME * 2);
+        assert_eq!(places(&world), [0; 0]);
+        assert_warns(&mut world, last, words);
+        assert!(!format!("{:?}", view(&mut world, last).pending).contains("release"));
+    }
+}

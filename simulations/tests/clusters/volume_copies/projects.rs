@@ -1,0 +1,148 @@
+//! A project's data is copied and restored as a whole, and its services start in their order.
+
+use super::*;
+
+fn add(world: &mut World, name: &str, volume: &str, depends_on: &str) {
+    let mut spec = spec(name, &[("together", "true"), ("pause_share", "1%")]);
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!(volume);
+    spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.feature==compose"]);
+    spec["TaskTemplate"]["ContainerSpec"]["Image"] = json!(name);
+    spec["Labels"] = json!({
+        "com.docker.stack.namespace": "shop",
+        "shoal.depends_on": depends_on,
+        shoal_scheduler::spec::ServiceSpec::FIRST_HOME_LABEL: world.machines[0].id().to_string(),
+    });
+    ordered(
+        world,
+        0,
+        Order::CreateService {
+            spec_json: spec.to_string(),
+        },
+    );
+}
+
+fn shop(seed: u64) -> World {
+    let mut world = World::cluster(4, Profile::Lan, seed);
+    world.runtime.copy = SECOND / 10..=SECOND * 2;
+    for machine in 0..4 {
+        world.change_facts(machine, |facts| facts.runtimes.push("docker".into()));
+    }
+    pass(&mut world, SECOND * 5);
+    add(&mut world, DB, "data", "");
+    add(&mut world, "web", "uploads", "db:service_healthy");
+    pass(&mut world, SECOND * 60);
+    world
+}
+
+#[test]
+fn a_project_returns_from_one_moment_and_in_its_order() {
+    for seed in 0..6 {
+        let mut world = shop(seed);
+        for _ in 0..200 {
+            write(&mut world, 0, "data");
+            write(&mut world, 0, "uploads");
+            pass(&mut world, SECOND / 10);
+        }
+        world.cut_power(0);
+        assert!(until(&mut world, SECOND * 40, |world| world
+            .runs_exactly("web", 1)));
+        let new = world.running_tasks("web")[0].0;
+        assert_eq!(places(&world), [new], "seed {seed}");
+        let [rows, uploads] =
+            ["data", "uploads"].map(|name| world.machines[new].contents[name].writes.len());
+        assert!(
+            rows > 50 && rows == uploads,
+            "seed {seed}: {rows} {uploads}"
+        );
+    }
+}
+
+#[test]
+fn a_new_service_without_a_copy_does_not_keep_the_others_from_theirs() {
+    for seed in 0..4 {
+        let mut world = shop(seed);
+        add(&mut world, "cache", "cache", "");
+        pass(&mut world, SECOND * 3);
+        assert_eq!(
+            world.machines[1]
+                .peer
+                .as_ref()
+                .unwrap()
+                .data_overview()
+                .copied[0]
+                .name,
+            "db.1"
+        );
+        world.cut_power(0);
+        restored(&mut world, SECOND * 40);
+    }
+}
+
+#[test]
+fn long_pauses_make_copies_rarer_and_users_are_told() {
+    let mut world = shop(1);
+    let count = |world: &World| {
+        world
+            .machines
+            .iter()
+            .map(|one| one.snapshots.len())
+            .sum::<usize>()
+            / 2
+    };
+    let before = count(&world);
+    for _ in 0..100 {
+        find(
+            &mut world,
+            0,
+            Finding::Paused("db.1".to_owned(), SECOND * 2),
+        );
+        write(&mut world, 0, "data");
+        pass(&mut world, SECOND * 9);
+    }
+    assert_eq!(count(&world) - before, 4);
+    assert_warns(&mut world, 2, "copied only every 3m20s");
+    find(&mut world, 0, Finding::CopyWanted("db.1".to_owned()));
+    pass(&mut world, SECOND * 3);
+    assert_eq!(count(&world) - before, 5);
+}
+
+#[test]
+fn the_first_copy_waits_until_the_task_is_healthy() {
+    let mut world = World::cluster(3, Profile::Lan, 1);
+    world.runtime.start = SECOND * 100..=SECOND * 100;
+    ordered(
+        &mut world,
+        0,
+        Order::CreateService {
+            spec_json: spec(DB, &[]).to_string(),
+        },
+    );
+    pass(&mut world, SECOND * 10);
+    let (key, _) = view(&mut world, 0).tasks.clone().pop_first().unwrap();
+    let home = world
+        .machines
+        .iter()
+        .position(|one| one.id() == key.node)
+        .unwrap();
+    let started = shoal_scheduler::peer::TaskChange {
+        task: view(&mut world, 0).tasks[&key].report.id,
+        state: shoal_scheduler::task::TaskState::Starting,
+        at: None,
+        remark: String::new(),
+        error: String::new(),
+        pid: None,
+        exit_code: None,
+        container: String::new(),
+        ports: Vec::new(),
+        addresses: Vec::new(),
+    };
+    world.machines[home]
+        .contents
+        .entry("data".to_owned())
+        .or_default();
+    world.input(home, shoal_scheduler::peer::Input::Task(started));
+    pass(&mut world, SECOND * 80);
+    assert_eq!(copies(&mut world, 0).kept, []);
+    pass(&mut world, SECOND * 30);
+    assert_eq!(copies(&mut world, 0).kept.len(), 2);
+}
