@@ -1,4 +1,4 @@
-//! Private images: the credentials reach the nodes that pull the image, but are never written to a disk.
+//! Private images: the credentials reach the nodes that pull the image, and reach disks only encrypted.
 
 use std::{
     fs,
@@ -106,6 +106,50 @@ fn expect_no_password_on_disks_and_in_logs(lab: &Lab) {
     }
 }
 
+fn expect_credentials_to_outlive_all_agents(lab: &Lab, configuration: &Path, image: &str) {
+    let stored = || {
+        fs::read(lab.agent_folder(3).join("registry-credentials")).map_or(0, |bytes| bytes.len())
+    };
+    let service = format!(
+        "{{image: '{image}', stop_signal: SIGKILL, deploy: {{replicas: 0, placement: {{constraints: [node.hostname==m3]}}}}}}"
+    );
+    let file = lab.file(
+        "kept.yml",
+        &format!("name: kept\nservices: {{app: {service}}}"),
+    );
+    run_with(
+        configuration,
+        lab.background(&[
+            "run",
+            "1",
+            "shoal",
+            "compose",
+            "-f",
+            &file.to_string_lossy(),
+            "up",
+            "-d",
+        ]),
+    )
+    .ok();
+    // A file without credentials has about 100 bytes.
+    within(SEEN, "credentials on machine 3", || {
+        (stored() > 180).then_some(()).ok_or_else(String::new)
+    });
+    for step in [["crash", "1"], ["crash", "2"], ["agent", "3"]] {
+        lab.run(&step).ok();
+    }
+    within(SEEN, "the order", || {
+        lab.docker(3, &["service", "scale", "--detach", "kept_app=1"])
+            .checked()
+            .map(drop)
+    });
+    lab.wait_until_settled("kept_app", 1, &[3], SEEN);
+    for machine in ["1", "2"] {
+        lab.run(&["agent", machine]).ok();
+    }
+    lab.docker(3, &["stack", "rm", "kept"]).ok();
+}
+
 /// Removes an image from all machines. It may have several names.
 fn remove_image(lab: &Lab, names: &[&str]) {
     within(SEEN, "no image on any machine", || {
@@ -150,6 +194,9 @@ fn a_private_image_is_pulled_with_the_credentials_sent_with_the_service() {
     assert!(pinned.starts_with(&format!("{image}@sha256:")), "{pinned}");
     expect_no_password_on_disks_and_in_logs(lab);
     lab.docker(1, &["service", "rm", "private"]).ok();
+
+    remove_image(lab, &[pinned, &image]);
+    expect_credentials_to_outlive_all_agents(lab, folder.path(), &image);
 
     // The same with Shoal's own command line.
     remove_image(lab, &[pinned, &image]);

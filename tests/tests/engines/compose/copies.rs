@@ -70,7 +70,7 @@ fn an_app_outlives_its_machine_with_every_kind_of_data_and_says_what_went_wrong(
     volumes: ['named:/named', './folder:/folder', './file:/file', /unnamed, '/srv/media:/media']
     x-shoal: {keep: /srv/media}
   web: {build: {dockerfile_inline: \"FROM shoal-lab:1\\nENV WEB=1\"}, stop_signal: SIGKILL, deploy: {replicas: 0}}
-  tied: {IDLE, volumes: ['/srv/other:/other']}
+  tied: {IDLE, volumes: ['/srv/other:/other:ro']}
 volumes: {named: }");
     lab.wait_for_voters();
     assert_eq!(

@@ -7,6 +7,7 @@ mod copies;
 mod data;
 mod keeping;
 mod newest;
+mod recovery;
 mod upgrade;
 
 use std::time::Duration;
