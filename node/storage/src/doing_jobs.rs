@@ -81,7 +81,7 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
 pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value, CopyFailure> {
     Ok(match job {
         DataJob::CreateSnapshots { services, purpose } => {
-            json!(snapshots::requested::create(shared, &services, purpose).await?)
+            json!(crate::requested_snapshots::create(shared, &services, purpose).await?)
         }
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {

@@ -20,6 +20,7 @@ mod locating;
 mod pinning;
 mod receiving;
 mod repository;
+mod requested_snapshots;
 mod reservation;
 mod rsync;
 mod schedule;
@@ -133,7 +134,7 @@ struct Shared {
     /// The other end, until the agent takes it.
     unread_findings: Mutex<Option<mpsc::Receiver<Finding>>>,
     /// The users who wait for the next copy of a slot.
-    requests: Mutex<BTreeMap<String, snapshots::requested::Waiting>>,
+    requests: Mutex<BTreeMap<String, snapshots::taking::Waiting>>,
     meetings: snapshots::meeting::Meetings,
     /// The folder in which the engine keeps its volumes.
     volumes_folder: Mutex<Option<PathBuf>>,

@@ -223,7 +223,7 @@ async fn serve(
             Ok(Request::Snapshot(wanted)) => {
                 wire::answer(
                     send,
-                    &snapshots::requested::create_here(shared, wanted).await,
+                    &crate::requested_snapshots::create_here(shared, wanted).await,
                 )
                 .await
             }

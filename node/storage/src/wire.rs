@@ -19,13 +19,7 @@ use shoal_scheduler::{
 };
 
 use super::{Shared, care::Care};
-use crate::{
-    calls,
-    snapshots::{
-        meeting::{Seat, Stage},
-        requested::Wanted,
-    },
-};
+use crate::calls;
 
 /// First byte of the header of a stream about volumes.
 const VOLUMES: u8 = 7;
@@ -38,6 +32,33 @@ pub(super) struct Offered {
     pub(super) labels: HashMap<String, String>,
     /// The space that its files take on the disk, in bytes.
     pub(super) bytes: u64,
+}
+
+/// How far a snapshot has come: see `snapshots/meeting.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    Preparing,
+    Ready,
+    Paused,
+}
+
+/// The place of one snapshot in a meeting.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Seat {
+    /// The id of the node that holds the meeting.
+    pub(crate) node: String,
+    pub(crate) meeting: u64,
+    pub(crate) part: usize,
+}
+
+/// A snapshot that the home of some data is asked for.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Wanted {
+    pub(crate) slot: String,
+    pub(crate) purpose: shoal_api_types::jobs::Purpose,
+    pub(crate) seat: Option<Seat>,
 }
 
 /// It has no `Debug`, because some requests have passwords.

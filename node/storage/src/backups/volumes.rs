@@ -18,13 +18,9 @@ use shoal_scheduler::{
 use crate::{
     Shared,
     care::Care,
-    snapshots::{
-        meeting::{ATTEMPTS_MAX, Seat},
-        pausing::ReservedVolumes,
-        restic::Restic,
-    },
+    snapshots::{meeting::ATTEMPTS_MAX, pausing::ReservedVolumes, restic::Restic},
     wire,
-    wire::Request,
+    wire::{Request, Seat},
 };
 
 /// How long a task may be paused for a backup, unless its volume has settings.

@@ -89,7 +89,7 @@ impl ReservedVolumes<'_> {
     }
 
     /// The same for this machine's repository with this name.
-    pub(super) async fn capture_at_home(
+    pub(crate) async fn capture_at_home(
         &self,
         name: &str,
         care: &Care,

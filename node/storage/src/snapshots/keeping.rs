@@ -138,7 +138,7 @@ pub(crate) async fn list(
     (found, warnings)
 }
 
-pub(super) fn tag_of(purpose: Purpose) -> String {
+pub(crate) fn tag_of(purpose: Purpose) -> String {
     match purpose {
         Purpose::Update => "before-update",
         _ => "manual",

@@ -7,11 +7,11 @@ use std::time::Duration;
 use shoal_api_types::repository::{Folder, Location, Repository};
 use shoal_host::entropy;
 use shoal_membership::NodeId;
-use shoal_scheduler::{spec::zone, volume::zone_of_key};
 use shoal_scheduler::{
+    spec::zone,
     task::FileId,
     view::{ClusterView, FileView},
-    volume::{CopyFailure, KEY_LABEL},
+    volume::{CopyFailure, KEY_LABEL, zone_of_key},
 };
 use tokio::time::timeout;
 
@@ -44,7 +44,7 @@ pub(crate) fn first_of(view: &ClusterView, zone: Option<&str>) -> Option<String>
 
 impl Shared {
     /// The id of the key for new repositories. If there is none, the leader creates it, so that usually only one node does.
-    pub(super) async fn current_key(&self, slot: &str) -> Result<String, CopyFailure> {
+    pub(crate) async fn current_key(&self, slot: &str) -> Result<String, CopyFailure> {
         let mut views = self.view.clone();
         let view = views.borrow().clone();
         let service = slot.rsplit_once('.').map_or(slot, |(service, _)| service);

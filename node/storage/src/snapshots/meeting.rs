@@ -12,36 +12,18 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
 use shoal_scheduler::volume::CopyFailure;
 use tokio::{sync::watch, time::timeout};
 
 use crate::{
     Shared, locked,
-    wire::{self, Request},
+    wire::{self, Request, Seat, Stage},
 };
 
 /// How long paused tasks wait until the others are paused, too.
 const PAUSED_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Each task that starts may interrupt a snapshot twice: when it takes its folders, and when it runs.
 pub(crate) const ATTEMPTS_MAX: u32 = 5;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Stage {
-    Preparing,
-    Ready,
-    Paused,
-}
-
-/// The place of one snapshot in a meeting.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Seat {
-    /// The id of the node that holds the meeting.
-    node: String,
-    meeting: u64,
-    part: usize,
-}
 
 /// The meetings that this node holds, each with the stages of its parts.
 #[derive(Default)]

@@ -18,7 +18,7 @@ pub(super) mod origin;
 pub(super) mod pausing;
 mod raw_links;
 pub(super) mod repairing;
-pub(super) mod requested;
+
 mod rest;
 pub(super) mod restic;
 pub(super) mod restic_errors;

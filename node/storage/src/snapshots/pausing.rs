@@ -12,8 +12,13 @@ use shoal_runtime::docker::Paused;
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
-use super::meeting::{Seat, Stage};
-use crate::{Shared, files, files::Fingerprint, locked, reservation::Reservation};
+use crate::{
+    Shared, files,
+    files::Fingerprint,
+    locked,
+    reservation::Reservation,
+    wire::{Seat, Stage},
+};
 
 /// The beginning of the reason if a snapshot does not end within the pause.
 pub(super) const LONG_PAUSE: &str = "the snapshot needs a longer pause of the task";

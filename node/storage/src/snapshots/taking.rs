@@ -16,7 +16,6 @@ use super::{
     keeping::{self, Kept},
     note_damage, origin,
     pausing::{LONG_PAUSE, ReservedVolumes},
-    requested::Waiting,
     restic::{Restic, Run},
     restoring,
 };
@@ -52,6 +51,13 @@ pub(crate) struct LongPause {
 impl LongPause {
     const WAIT_MIN: Duration = Duration::from_secs(600);
     const WAIT_MAX: Duration = Duration::from_secs(6 * 3_600);
+}
+
+/// A user's request that the next copies of a slot fulfil.
+pub(crate) struct Waiting {
+    pub(crate) purpose: shoal_api_types::jobs::Purpose,
+    pub(crate) seat: Option<crate::wire::Seat>,
+    pub(crate) reply: tokio::sync::oneshot::Sender<Vec<SnapshotResult>>,
 }
 
 /// A keeper that needs a new snapshot.

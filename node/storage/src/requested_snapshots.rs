@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use shoal_api_types::jobs::{MadeSnapshot, Purpose};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -12,35 +11,19 @@ use shoal_scheduler::{
 };
 use tokio::{sync::oneshot, time::timeout};
 
-use super::{keeping, meeting::Seat, pausing::ReservedVolumes};
 use crate::{
     Shared,
     backups::volumes,
     care::Care,
     locked,
-    wire::{self, Request},
+    snapshots::{keeping, pausing::ReservedVolumes, taking::Waiting},
+    wire::{self, Request, Wanted},
 };
 
 /// How long a request waits while an earlier copy or a backup reads the volumes.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 /// How long the peer may take to begin a round, if no other one is under way.
 const BEGIN_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// A request that the next copies of a slot fulfil.
-pub(crate) struct Waiting {
-    pub(super) purpose: Purpose,
-    pub(super) seat: Option<Seat>,
-    pub(super) reply: oneshot::Sender<Vec<SnapshotResult>>,
-}
-
-/// A snapshot that the home of some data is asked for.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Wanted {
-    slot: String,
-    purpose: Purpose,
-    seat: Option<Seat>,
-}
 
 /// Volumes that go into one snapshot.
 struct Part {
