@@ -215,7 +215,7 @@ fn volumes_are_listed_and_adopted() {
     let ended = fake.run(&["volume", "adopt", "app_db", "1", "pi-1"]);
     assert_eq!(ended.stdout, "app_db.1\n", "{ended:?}");
     assert_eq!(
-        fake.seen()[2].0,
+        fake.seen()[3].0,
         "POST /shoal/v1/volumes/adopt?service=app_db&slot=1&node=pi-1"
     );
     let ended = fake.run(&["volume", "rm", "old_data"]);
