@@ -74,7 +74,8 @@ fn objects(lab: &Lab) -> Vec<String> {
 
 #[test]
 fn a_cluster_with_every_kind_of_object_is_the_same_after_an_interrupted_restore_on_new_machines() {
-    let (Some(old), disk) = (Lab::up(3), tempfile::tempdir().unwrap()) else {
+    // A repository on the disk of the volumes would not count as their backup.
+    let (Some(old), disk) = (Lab::up(3), tempfile::tempdir_in("/dev/shm").unwrap()) else {
         return;
     };
     let backup = |words: &str| {
