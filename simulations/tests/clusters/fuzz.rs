@@ -122,5 +122,5 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "918caf93e64adb3d");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "f79deefd2e6464ce");
 }
