@@ -170,9 +170,9 @@ pub(super) fn read(spec: &Value) -> ServiceSpec {
     serde_json::from_value(spec.clone()).unwrap_or_default()
 }
 
-/// Stops a service, and waits until its tasks have ended on all machines that are up.
+/// Gives a service a spec with which it has no tasks.
 async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
-    let (mut stopped, name, mode) = (resumed(spec), spec::name(spec), read(spec).mode);
+    let (mut stopped, mode) = (resumed(spec), read(spec).mode);
     if mode.is_global() || mode.is_job() {
         stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(
             [
@@ -185,7 +185,11 @@ async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
         stopped["Labels"][REPLICAS_LABEL] = replicas(&stopped).to_string().into();
         stopped["Mode"] = json!({"Replicated": {"Replicas": 0}});
     }
-    put(session, &stopped).await?;
+    put(session, &stopped).await.map(drop)
+}
+
+/// Waits until the tasks of a service have ended on all machines that are up.
+async fn wait_until_stopped(session: &Session, name: &str) -> Result<(), CliError> {
     let (started, filters) = (Instant::now(), json!({"service": {name: true}}));
     while started.elapsed() < STOP_TIME_MAX {
         let (tasks, machines) = (
@@ -211,9 +215,14 @@ async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
 
 /// Stops services at the same time. Each gets its spec for that.
 pub(super) async fn stop_all(session: &Session, specs: &[Value]) -> Result<(), CliError> {
-    futures_util::future::try_join_all(specs.iter().map(|spec| stop(session, spec)))
-        .await
-        .map(drop)
+    // One write after the other: a new service also creates the servers of its shared volumes.
+    for spec in specs {
+        stop(session, spec).await?;
+    }
+    for spec in specs {
+        wait_until_stopped(session, spec::name(spec)).await?;
+    }
+    Ok(())
 }
 
 /// Puts each service after those on which it depends. A service does not wait for one that is stopped.

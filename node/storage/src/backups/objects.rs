@@ -139,7 +139,7 @@ async fn carry_out(
     }
 }
 
-/// Restores the settings of the cluster, unless it has some of its own. Docker's API can't set all of them.
+/// Restores the settings that the cluster has not changed itself. Docker's API can't set all of them.
 pub(crate) async fn restore_settings(
     shared: &Shared,
     spec: ClusterSpec,

@@ -127,9 +127,10 @@ fn a_cluster_with_every_kind_of_object_is_the_same_after_an_interrupted_restore_
         app.sh("shoal config ls -q; shoal volume ls -q; shoal service rm rival"),
         "rival"
     );
-    // The command ends at its first line after `grep` has.
+    // The command ends at its first line after `sed` has.
     for last in ["Creating network", "Restored volume", "Starting service"] {
-        app.sh(&format!("{} 2>&1 | grep -m1 '{last}'", backup("restore")));
+        let said = app.sh(&format!("{} 2>&1 | sed '/{last}/q'", backup("restore")));
+        assert!(said.contains(last), "{said}");
     }
     app.sh(&backup("restore"));
     app.soon(&contents, &files);
