@@ -103,8 +103,20 @@ impl Running {
     /// The slots whose task has failed here for good, as in a power cut, but that go on on another node. While this node
     /// reports the failure, no node would start a further task in them.
     pub(super) fn superseded_failures(&self, known: &Knowledge) -> Vec<SlotKey> {
+        // After a power cut, an engine may report status 0. No work is complete on data that was already replaced.
+        let ended_after_restore = |task: &LocalTask| {
+            let home = known.desired.catalog.home(&task.slot_key());
+            home.is_some_and(|home| {
+                home.restore.as_ref().is_some_and(|restore| {
+                    (task.report.created_at..task.report.state_at)
+                        .contains(&Duration::from_millis(restore.restored_at))
+                })
+            })
+        };
         let failed = known.tasks.own.all().filter(|task| {
-            task.report.state == TaskState::Failed
+            let state = task.report.state;
+            (state == TaskState::Failed
+                || (state == TaskState::Complete && ended_after_restore(task)))
                 && self
                     .restarts
                     .has_finished(&task.slot_key(), task.report.template)
