@@ -205,3 +205,21 @@ fn data_leaves_a_drained_box_and_serves_a_new_service_of_the_same_name() {
     let new = tills(&world, 1)[0].0;
     assert!(new != home && world.machines[new].contents["data"].writes.contains(&first));
 }
+
+#[test]
+fn a_cut_off_shop_restores_a_copy_if_the_home_does_not_boot_after_a_blackout() {
+    let mut world = workers_with(&with_copies(), 1);
+    let (home, first) = tills(&world, 1)[0];
+    cut(&mut world, 1);
+    for machine in boxes(1) {
+        world.cut_power(machine);
+    }
+    for machine in boxes(1).into_iter().filter(|machine| *machine != home) {
+        world.boot(machine);
+    }
+    world.run_for(MINUTE * 4);
+    assert_eq!(tills(&world, 1), []);
+    world.run_for(MINUTE * 2);
+    let new = tills(&world, 1)[0].0;
+    assert!(world.machines[new].contents["data"].writes.contains(&first));
+}

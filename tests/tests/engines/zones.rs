@@ -131,8 +131,10 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
     for shop in ["1", "2"] {
         lab.run(&["uplink", shop, "down"]).ok();
     }
-    for machine in ["2", "3", "4"] {
-        lab.run(&["kill", machine]).ok();
+    lab.run(&["kill", &home.to_string()]).ok();
+    soon(lab, others[0], &ASK.replace("8080", "8081"), &data);
+    for machine in &others {
+        lab.run(&["kill", &machine.to_string()]).ok();
     }
     for machine in &others {
         for action in ["mend", "boot"] {
