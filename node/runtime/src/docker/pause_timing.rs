@@ -2,13 +2,16 @@
 //!
 //! The engine refuses a command in a paused container, and can't resume one in which a command was just starting.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
 
-use bollard::Docker;
+use bollard::{Docker, query_parameters::ListContainersOptionsBuilder};
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::{EngineClient, gate::Gate};
+use super::{EngineClient, gate::Gate, other_containers::name_of};
 
 /// How long a pause waits for a good moment.
 const PAUSE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -48,10 +51,15 @@ impl EngineClient {
         let pause = (!containers.is_empty()).then(|| gate.pauses.enter());
         let quiet = async {
             gate.commands.until_zero().await;
-            while let Some(docker) = self.now()
-                && join_all(containers.iter().map(|one| is_checked_soon(&docker, one)))
-                    .await
-                    .contains(&Some(true))
+            let Some(docker) = self.now() else { return };
+            let checked = with_health_checks(&docker).await;
+            while join_all(
+                containers
+                    .intersection(&checked)
+                    .map(|one| is_checked_soon(&docker, one)),
+            )
+            .await
+            .contains(&Some(true))
             {
                 sleep(LEAD / 4).await;
             }
@@ -60,6 +68,15 @@ impl EngineClient {
         let _ = timeout(PAUSE_WAIT_MAX, quiet).await;
         pause
     }
+}
+
+/// The names of all such containers. Others are not inspected: while a command starts in a container, `inspect` waits for
+/// it, and blocks the pause.
+async fn with_health_checks(docker: &Docker) -> BTreeSet<String> {
+    let filters = HashMap::from([("health", vec!["starting", "healthy", "unhealthy"])]);
+    let options = ListContainersOptionsBuilder::default().filters(&filters);
+    let listed = docker.list_containers(Some(options.build())).await;
+    listed.into_iter().flatten().map(name_of).collect()
 }
 
 /// Whether a health check of a container is under way, or about to start.
