@@ -146,3 +146,15 @@ fn the_first_copy_waits_until_the_task_is_healthy() {
     pass(&mut world, SECOND * 30);
     assert_eq!(copies(&mut world, 0).kept.len(), 2);
 }
+
+#[test]
+fn a_round_that_ends_late_is_not_repeated_while_its_records_are_being_stored() {
+    let mut world = with(&[DB], &[], 3, 1);
+    let count = |world: &World| [1, 2].map(|at| world.machines[at].snapshots.len());
+    let before = count(&world);
+    world.runtime.copy = SECOND * 12..=SECOND * 12;
+    world.machines[0].disk.delay = SECOND / 2..=SECOND / 2;
+    write(&mut world, 0, "data");
+    pass(&mut world, SECOND * 120);
+    assert_eq!(count(&world), before.map(|count| count + 1));
+}

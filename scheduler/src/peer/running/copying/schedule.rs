@@ -22,12 +22,16 @@ pub(super) struct Schedule {
     pub(super) is_wanted: bool,
     /// A moving average of the pauses. One slow pause should not leave the data without copies for long.
     pause: Duration,
+    /// The snapshots of the last round that are not in the registry yet. Another round would make them again.
+    unrecorded: Vec<String>,
+    ended_at: Duration,
 }
 
 impl Schedule {
     /// The keepers lack the group's present volumes.
     pub(super) fn restart(&mut self, now: Duration) {
         (self.began_at, self.early_at) = (now, Some(now + FIRST_AFTER));
+        self.unrecorded.clear();
     }
 
     /// Notes whether a task is setting up data that has no copy yet. A copy of half a set-up would not start.
@@ -48,6 +52,14 @@ impl Schedule {
         self.early_at = is_first.then(|| now + SECOND_AFTER);
     }
 
+    pub(super) fn end(&mut self, snapshots: Vec<String>, now: Duration) {
+        (self.unrecorded, self.ended_at) = (snapshots, now);
+    }
+
+    pub(super) fn note_recorded(&mut self, snapshot: &str) {
+        self.unrecorded.retain(|other| other != snapshot);
+    }
+
     pub(super) fn retry(&mut self, now: Duration) {
         self.early_at.get_or_insert(now + AGAIN_AFTER);
     }
@@ -63,10 +75,13 @@ impl Schedule {
         if self.is_wanted {
             return Duration::ZERO;
         }
-        let at = self
+        let mut at = self
             .began_at
             .saturating_add(interval)
             .min(self.early_at.unwrap_or(Duration::MAX));
+        if !self.unrecorded.is_empty() {
+            at = at.max(self.ended_at + AGAIN_AFTER);
+        }
         self.setup_since
             .map_or(at, |since| at.max(since + SETUP_TIME_MAX))
     }

@@ -52,7 +52,7 @@ struct Held {
 struct Departure {
     attempts: u32,
     /// Whether it goes on if the machine recovers, because the machine has done so before.
-    is_final: bool,
+    is_irrevocable: bool,
     leases: Vec<ServiceId>,
 }
 
@@ -126,7 +126,7 @@ impl Taking {
                 held.departure = departs.then(|| Departure {
                     attempts: 0,
                     leases: leases_of(known, group).into_iter().flatten().collect(),
-                    is_final: held.health.has_relapsed(),
+                    is_irrevocable: held.health.has_relapsed(),
                 });
             }
             match departs {
@@ -205,7 +205,10 @@ impl Held {
             self.report.failure.clear();
         }
         if sickness.is_none()
-            && self.departure.as_ref().is_some_and(|one| one.is_final)
+            && self
+                .departure
+                .as_ref()
+                .is_some_and(|one| one.is_irrevocable)
             && self.health.was_sick(jobs, now)
         {
             return;
@@ -249,9 +252,15 @@ impl Held {
             if trouble.is_some() && (made.is_empty() || !is_slowed) {
                 self.schedule.retry(now);
             }
+            self.schedule
+                .end(made.into_iter().map(|one| one.snapshot).collect(), now);
             record_trouble(desired, out, &self.slot, trouble);
         }
-        let is_first = copies::copies_of_group(desired, &self.group).is_empty();
+        let recorded = copies::copies_of_group(desired, &self.group);
+        for (_, record) in &recorded {
+            self.schedule.note_recorded(&record.snapshot);
+        }
+        let is_first = recorded.is_empty();
         self.schedule
             .note_setup(is_first && writers == Writers::SettingUp, now);
         if self.round.is_none() && jobs.is_due(self.schedule.next_at(interval), now) {
