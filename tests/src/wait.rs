@@ -17,6 +17,7 @@ fn pause(last_check: Duration) {
 ///
 /// # Panics
 /// When `limit` has passed. The message contains the last error.
+#[track_caller]
 pub fn within<T>(limit: Duration, what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
     loop {
@@ -37,6 +38,7 @@ pub fn within<T>(limit: Duration, what: &str, mut look: impl FnMut() -> Result<T
 ///
 /// # Panics
 /// As soon as `look` fails. The message contains its error.
+#[track_caller]
 pub fn always_for(span: Duration, what: &str, mut look: impl FnMut() -> Result<(), String>) {
     let start = Instant::now();
     while start.elapsed() < span {

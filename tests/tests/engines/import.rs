@@ -104,11 +104,16 @@ fn three_services_of_a_swarm_move_to_shoal_and_back_with_their_data() {
             .expect("an address")
     };
     let (db, web) = (address(home, 8201), address(2, 8202));
+    let count_starts = |step: &str| {
+        let containers =
+            "shoal ps -a -f name=old_db --format '{{.Node}} {{.Status}} {{.Ports}};' | xargs";
+        let page = within(SOON, &format!("the database after {step}"), || {
+            get(db).map_err(|error| format!("{error}: {}", on(lab, 1, containers).out))
+        });
+        page.lines().count()
+    };
     let check = |starts: usize| {
-        assert_eq!(
-            within(SOON, "the database", || get(db)).lines().count(),
-            starts
-        );
+        assert_eq!(count_starts(&format!("start {starts}")), starts);
         assert_eq!(within(SOON, "the page", || get(web)), "page secret");
     };
     check(1);
@@ -166,7 +171,7 @@ fn three_services_of_a_swarm_move_to_shoal_and_back_with_their_data() {
         assert!(!tasks.out.contains("Failed"), "{tasks:?}");
         assert_eq!(lab.containers_of("old_db", &[home]).unwrap().len(), 1);
         wait_for(wanted);
-        assert!(within(SOON, "the database", || get(db)).lines().count() >= 3);
+        assert!(count_starts(&format!("the resumed import {option}")) >= 3);
     }
 
     // Each replica gets its own volume back.
