@@ -1,6 +1,10 @@
 //! Several machines with a Docker engine each, made by `tests/lab`.
 
 use std::{
+    os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixDatagram},
+    },
     path::PathBuf,
     process::Command,
     sync::atomic::{AtomicU32, Ordering},
@@ -24,6 +28,8 @@ pub struct Lab {
     folder: PathBuf,
     /// The first three bytes of the machines' IPv4 addresses, for example `192.168.20`.
     net: String,
+    /// Keeps the labs of other test programs from taking the same addresses.
+    _claim: UnixDatagram,
     size: usize,
     with_agents: bool,
     /// A host name is this text and a number, for example `pi-1`.
@@ -88,9 +94,15 @@ impl Lab {
     ) -> Option<Self> {
         // Several labs may run at the same time, so each gets a network of its own.
         let (process, more) = (std::process::id(), LABS.fetch_add(1, Ordering::Relaxed));
-        let number = (process + more) % 200 + 20;
+        let free = (0..200).find_map(|step| {
+            let net = format!("192.168.{}", (process + more + step) % 200 + 20);
+            let name = SocketAddr::from_abstract_name(format!("shoal-lab-{net}")).ok()?;
+            Some((net, UnixDatagram::bind_addr(&name).ok()?))
+        });
+        let (net, _claim) = free.expect("a network for a lab is free");
         let lab = Self {
-            net: format!("192.168.{number}"),
+            net,
+            _claim,
             size,
             with_agents,
             name,
