@@ -146,7 +146,7 @@ pub(crate) fn tag_of(purpose: Purpose) -> String {
     .to_owned()
 }
 
-fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
+pub(super) fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
     [Purpose::Manual, Purpose::Update]
         .into_iter()
         .find(|purpose| snapshot.tags.contains(&tag_of(*purpose)))

@@ -3,7 +3,8 @@
 //! 1. A check or a restore finds the damage, and the copy is marked.
 //! 2. Only when the slot's home is ready for its next snapshot, the damaged files are deleted.
 //! 3. The home reads all its files again, and sends what the repository lacks.
-//! 4. If an older snapshot still lacks data, the older ones are deleted. Then the mark ends.
+//! 4. If an older snapshot still lacks data, the older ones are deleted, except complete ones that a user has asked for.
+//!    Then the mark ends.
 
 use std::{
     fs::{self, File},
@@ -184,6 +185,20 @@ async fn drop_damaged_files(shared: &Shared, name: &str) -> Result<(), CopyFailu
 /// A shorter file lacks even the nonce and the tag of its encryption.
 const CONFIG_BYTES_MIN: u64 = 32;
 
+/// Whether all files of a snapshot can be read.
+async fn is_complete(restic: Restic<'_>, id: &str) -> Result<bool, CopyFailure> {
+    let (pieces, mut received) = tokio::sync::mpsc::channel(4);
+    tokio::spawn(async move { while received.recv().await.is_some() {} });
+    let run = Run {
+        output: Some(&pieces),
+        ..Run::of(["dump", "--no-lock", "--no-cache", "--quiet", id, "/"])
+    };
+    match restic.run(run).await {
+        Err(failure) if failure.is_interruption => Err(failure),
+        read => Ok(read.is_ok()),
+    }
+}
+
 /// Ends a repair. `new`: the id of the snapshot for which the home has read all its files.
 pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(), CopyFailure> {
     let repository = shared.copies_on(shared.me(), name)?;
@@ -191,9 +206,13 @@ pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(),
     let _alone = keeping::reserve(shared, name).await?;
     match restic.check(&[]).await {
         Err(failure) if is_damage(&failure) => {
-            let mut older =
-                Vec::from_iter(restic.list().await?.into_iter().map(|one| one.short_id));
-            older.retain(|id| id != new);
+            let mut older = Vec::new();
+            for one in restic.list().await? {
+                let stays = one.short_id == new
+                    || (keeping::purpose_of(&one).is_some()
+                        && is_complete(restic, &one.short_id).await?);
+                older.extend((!stays).then_some(one.short_id));
+            }
             tracing::warn!(repository = %name, snapshots = ?older, "deleting the older snapshots of a damaged copy, because they can't be repaired");
             restic.forget(&older).await?;
             restic.check(&[]).await?;

@@ -172,9 +172,11 @@ fn a_damaged_copy_is_marked_and_made_again_although_its_files_have_not_changed()
         "worn",
         "services: {db: {IDLE, volumes: ['./data:/data']}}",
     );
-    app.sh("mkdir data; head -c 3000000 /dev/urandom >data/photo; c up -d --copies 2 --copy-every 10s --restore-after never");
+    app.sh("mkdir data; echo once >data/old; head -c 3000000 /dev/urandom >data/photo; c up -d --copies 2 --copy-every 10s --restore-after never");
     let is_good = "shoal volume ls | grep -c '^worn_.*up to date.*up to date.*ago *in use'";
     app.soon(is_good, "1");
+    // Without this file, the first snapshot can't be repaired. The manual one can.
+    app.sh("rm data/old; shoal snapshot create worn");
     let damage = |machine, script: &str| {
         app.on(machine, &format!("flip() {{ for f; do printf XXXX | dd of=$f bs=1 seek=40 conv=notrunc; done; }}; cd /var/lib/shoal/copies/*/worn_db.1; {script}")).ok();
     };
@@ -201,6 +203,9 @@ fn a_damaged_copy_is_marked_and_made_again_although_its_files_have_not_changed()
         app.sh("mv gone data");
         app.soon("shoal volume ls | grep -c '^worn_.*in use'", "1");
         app.sh("shoal snapshot verify worn_db");
+        if scripts[1] == "flip config" {
+            app.sh("shoal snapshot ls worn_db | grep ' m2 .*manual'");
+        }
     }
     app.sh("id=$(shoal snapshot ls worn_db | awk '$3 == \"m2\" {id = $1} END {print id}'); shoal snapshot restore $id");
     app.soon("cmp data/photo data.replaced-1/photo && echo same", "same");
