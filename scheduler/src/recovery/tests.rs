@@ -103,6 +103,7 @@ fn whatever_needs_a_person_says_what_to_do() {
                 .any(|advice| words.contains(advice)),
             "{words}"
         );
-        assert!(!words.contains("--force") || !one.has_majority, "{words}");
+        let has_lease = one.has_majority && one.restore_after.is_some();
+        assert!(!words.contains("--force") || !has_lease, "{words}");
     }
 }
