@@ -78,6 +78,9 @@ impl ServiceSpec {
     /// The label of services that were deployed as Docker Compose would run them.
     pub const DIALECT_LABEL: &'static str = "com.docker.stack.dialect";
 
+    /// The label of each service of a project with copies. Its value is their number.
+    pub const COPIES_LABEL: &'static str = "com.docker.stack.copies";
+
     /// The services for which it waits.
     #[must_use]
     pub fn dependencies(&self) -> Vec<Dependency<'_>> {

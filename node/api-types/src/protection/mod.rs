@@ -15,4 +15,4 @@ pub use self::{
 };
 
 /// The label of a service with the number of copies that its stack has asked for. Its image gets as many.
-pub const COPIES_LABEL: &str = "com.docker.stack.copies";
+pub const COPIES_LABEL: &str = shoal_scheduler::spec::ServiceSpec::COPIES_LABEL;

@@ -11,6 +11,18 @@ use crate::{
     task::{TaskId, TaskReport, TaskState},
 };
 
+/// The exit status that Docker reports for a container whose machine had no power.
+const LOST: i32 = 255;
+
+/// Whether a task of an app with copies has ended with its machine, and its restart policy would leave the app down.
+fn must_outlive_power_cut(report: &TaskReport, spec: &ServiceSpec) -> bool {
+    report.state == TaskState::Failed
+        && report.exit_code.is_none_or(|code| code == LOST)
+        && !spec.mode.is_job()
+        && !Outcome::Failed.is_followed(spec.restart_policy().condition)
+        && (spec.copies().is_some() || spec.labels.contains_key(ServiceSpec::COPIES_LABEL))
+}
+
 impl Running {
     /// Adopts a task of an earlier run. It may still run, or have ended in the meantime.
     pub(crate) fn adopt(
@@ -22,6 +34,9 @@ impl Running {
     ) {
         let now = known.clock.now.monotonic;
         let slot = (report.service, report.slot);
+        if must_outlive_power_cut(&report, &spec) {
+            report.state = TaskState::Shutdown;
+        }
         let outcome = Outcome::of(report.state);
         if let Some(outcome) = outcome {
             let mut policy = spec.restart_policy();
