@@ -38,7 +38,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 pub use diagnostic::{ComposeErrors, Diagnostic, Severity};
 use node::Node;
-pub use source::{Environment, Source};
+pub use source::{Environment, Source, without_dots};
 
 pub use self::{
     convert::{

@@ -132,17 +132,7 @@ impl Environment {
 
     /// Makes a path from a Compose file absolute, and removes `.` and `..` without looking at symbolic links.
     pub fn absolute(&self, path: impl AsRef<Path>) -> PathBuf {
-        let mut out = PathBuf::new();
-        for part in self.base_dir.join(path).components() {
-            match part {
-                std::path::Component::CurDir => {}
-                std::path::Component::ParentDir => {
-                    out.pop();
-                }
-                _ => out.push(part),
-            }
-        }
-        out
+        without_dots(&self.base_dir.join(path))
     }
 
     /// Makes a path from a Compose file absolute, and replaces `~` at its start by the home folder.
@@ -219,4 +209,20 @@ fn reason(error: &io::Error) -> String {
         io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
         _ => error.to_string(),
     }
+}
+
+/// Removes `.` and `..` from an absolute path, without looking at symbolic links.
+#[must_use]
+pub fn without_dots(path: &Path) -> PathBuf {
+    let mut out = PathBuf::new();
+    for part in path.components() {
+        match part {
+            std::path::Component::CurDir => {}
+            std::path::Component::ParentDir => {
+                out.pop();
+            }
+            _ => out.push(part),
+        }
+    }
+    out
 }

@@ -42,8 +42,13 @@ pub(super) struct CopiesArgs {
     #[arg(long, value_name = "TIME")]
     restore_after: Option<String>,
     /// Also copy this folder, which copies would leave out; may be given several times
-    #[arg(long, value_name = "PATH", value_parser = |text: &str| std::path::absolute(text))]
+    #[arg(long, value_name = "PATH", value_parser = mounted_path)]
     copy_folder: Vec<PathBuf>,
+}
+
+/// An absolute path as a Compose file would give it: `..` does not follow symbolic links.
+fn mounted_path(text: &str) -> std::io::Result<PathBuf> {
+    std::path::absolute(text).map(|path| shoal_compose::without_dots(&path))
 }
 
 impl CopiesArgs {
