@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use shoal_api_types::objects::{Volume, spec};
 use shoal_api_types::{
     contents::{Contents, Part, Summary},
     jobs::Job,
+    objects::{Volume, spec},
     repository::Repository,
 };
 use shoal_client::error::CliError;
@@ -123,6 +123,7 @@ pub(super) fn select(
             .map(|(service, _)| service.clone())
             .filter(|service| !is_job(service)),
     );
+    warn_of_split_apps(session, &specs, &wanted)?;
     let mounts = specs
         .iter()
         .filter(|spec| wanted.contains(&spec.name))
@@ -266,4 +267,23 @@ fn machine_for<'a>(
             given(machine).count(),
         )
     })
+}
+
+/// Names the services that keep their present data, while other data of their app goes back in time.
+fn warn_of_split_apps(
+    session: &mut Session,
+    specs: &[ServiceSpec],
+    wanted: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    let whole = specs.iter().filter(|spec| spec.stays_together());
+    let (restored, others): (Vec<_>, Vec<_>) = whole.partition(|spec| wanted.contains(&spec.name));
+    for other in others {
+        if restored.iter().any(|spec| spec.stack() == other.stack()) {
+            session.out.note(&harmless(&format!(
+                "warning: service {0} keeps its present data, which may disagree with the restored data. To restore it too, add --service {0}",
+                other.name
+            )))?;
+        }
+    }
+    Ok(())
 }
