@@ -133,7 +133,7 @@ pub enum DataJob {
 pub enum Purpose {
     /// It stays until a user deletes it.
     Manual,
-    /// The last [`UNDO_STEPS`] stay.
+    /// Only the last ones stay: twice as many as [`UNDO_STEPS`].
     Update,
 }
 

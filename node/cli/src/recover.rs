@@ -3,7 +3,7 @@
 use clap::Args;
 use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
-use shoal_scheduler::recovery::{DataOverview, Obstacle, Step};
+use shoal_scheduler::recovery::{CopiedData, DataOverview, Obstacle, Step};
 
 use crate::{format::words::harmless, restoring, session::Session, snapshot};
 
@@ -12,28 +12,28 @@ use crate::{format::words::harmless, restoring, session::Session, snapshot};
 pub(crate) struct RecoverArgs {
     /// Name of a project, stack or service
     name: String,
-    /// Go on without most voters. Confirms that the missing machines are off: if they run, the app may run twice
+    /// Confirm that the missing machines are off; if they run, the app may run twice
     #[arg(long)]
     force: bool,
 }
 
 /// What happens to the data of the cluster. Older agents tell nothing.
-pub(crate) async fn overview(session: &Session) -> DataOverview {
-    session
+pub(crate) async fn overview(session: &Session) -> Result<DataOverview, CliError> {
+    Ok(session
         .client
-        .get("/shoal/v1/recovery")
-        .await
-        .unwrap_or_default()
+        .find("/shoal/v1/recovery")
+        .await?
+        .unwrap_or_default())
 }
 
 /// The same for some services.
 pub(crate) async fn overview_of(
     session: &Session,
     services: impl Iterator<Item = &Service> + Clone,
-) -> DataOverview {
-    let mut overview = overview(session).await;
+) -> Result<DataOverview, CliError> {
+    let mut overview = overview(session).await?;
     overview.retain(|id| services.clone().any(|one| one.id == id.to_string()));
-    overview
+    Ok(overview)
 }
 
 pub(crate) fn warn(session: &mut Session, overview: &DataOverview) -> Result<(), CliError> {
@@ -48,7 +48,7 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
     restoring::check_admin(session).await?;
     let services = restoring::services_of(session, Some(&args.name)).await?;
     let (all, name) = (
-        overview_of(session, services.iter()).await.copied,
+        overview_of(session, services.iter()).await?.copied,
         harmless(&args.name),
     );
     if all.is_empty() {
@@ -62,27 +62,28 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
             "most voters of this zone are missing. Start them, or remove them with shoal node rm --force",
         ));
     }
-    if lacks_voters && !args.force {
+    if (lacks_voters || all.iter().any(|one| one.may_still_run)) && !args.force {
         return Err(CliError::failed(format!(
-            "most voters are missing. If they run, but can't be reached from here, {name} would run twice. If you are sure that they are off, add --force"
+            "machines are missing. If they run, but can't be reached from here, {name} would run twice. If you are sure that they are off, add --force"
         )));
     }
-    let mut ids = Vec::new();
-    for data in &all {
+    for data in all.iter().filter(|one| wanted_restore(one).is_none()) {
         let words = harmless(&format!("{}: {}", data.name, data.words));
-        match (data.step, &data.restorable) {
-            (
-                Step::AwaitReturn | Step::Blocked(Obstacle::Manual | Obstacle::NoMajority),
-                Some(id),
-            ) => ids.push(id.clone()),
-            (Step::Alone | Step::Blocked(Obstacle::NoMajority), _) => {}
-            (Step::Blocked(_), _) => return Err(CliError::failed(words)),
-            _ => session.out.line(&format!("Nothing to do for {words}"))?,
+        match data.step {
+            Step::Stay => session.out.line(&format!("Nothing to do for {words}"))?,
+            Step::Alone | Step::Blocked(Obstacle::NoMajority) => {}
+            Step::AwaitReturn => {
+                return Err(CliError::failed(format!(
+                    "the machine with the data of {name} is still making its last copy. Try again in a moment"
+                )));
+            }
+            Step::AwaitHealth | Step::LastCopy | Step::Restore if data.standby.is_some() => {
+                session.out.line(&words)?
+            }
+            _ => return Err(CliError::failed(words)),
         }
     }
-    if !ids.is_empty() {
-        snapshot::restore::run(session, &ids, None).await?;
-    }
+    restore(session, &services, &all).await?;
     // This comes last. Otherwise the cluster could begin a restore of its own.
     if lacks_voters {
         let answer = session
@@ -93,4 +94,39 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
         session.out.line("This machine is now the only voter, and tasks with their data here start within seconds. Start the other machines only where they reach this one")?;
     }
     Ok(())
+}
+
+/// The id of the copy that this command restores, and the node that gets it.
+fn wanted_restore(data: &CopiedData) -> Option<(String, Option<String>)> {
+    let waits = matches!(
+        data.step,
+        Step::AwaitReturn
+            | Step::AwaitHealth
+            | Step::Blocked(Obstacle::Manual | Obstacle::NoMajority)
+    );
+    waits.then_some((data.restorable.clone()?, data.standby.clone()))
+}
+
+async fn restore(
+    session: &mut Session,
+    services: &[Service],
+    all: &[CopiedData],
+) -> Result<(), CliError> {
+    let wanted = Vec::from_iter(all.iter().filter_map(wanted_restore));
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let fetched = snapshot::restore::fetch(session, &wanted).await?;
+    // Meanwhile, the home may have returned, or the cluster may have restored the data itself.
+    let now = overview_of(session, services.iter()).await?.copied;
+    if wanted
+        .iter()
+        .all(|(id, _)| now.iter().any(|one| one.restorable.as_ref() == Some(id)))
+    {
+        return fetched.put_in_place(session).await;
+    }
+    fetched.discard(session).await;
+    Err(CliError::failed(
+        "nothing was restored, because newer data may be within reach now. If the app is still down, type this again",
+    ))
 }

@@ -260,7 +260,7 @@ pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result
 }
 
 /// Removes the partial copies after a failure. The next attempt fetches them again.
-async fn discard(session: &Session, restores: &[Restore]) {
+pub(super) async fn discard(session: &Session, restores: &[Restore]) {
     for restore in restores {
         let volume = shoal_api_types::jobs::partial_name(&restore.volumes);
         // If this fails, the machine removes the volume after a day.
@@ -388,9 +388,10 @@ pub(super) async fn start(
             }
             _ => format!("Starting service {name}"),
         })?;
+        let before = service(session, spec::name(spec)).await?;
         let written = put(session, spec).await?;
         // Otherwise, a rollback would return to the spec without replicas.
-        if is_among(spec, &stopped) {
+        if before.is_some_and(|one| resumed(one.spec.json()) != *one.spec.json()) {
             put(session, spec).await?;
         }
         session.warn(&written)

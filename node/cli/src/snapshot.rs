@@ -62,7 +62,7 @@ pub(crate) enum SnapshotCommand {
     /// List the snapshots on all machines that are up
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Replace all volumes that a snapshot has with it; the data that they have now is kept as another snapshot
+    /// Restore all volumes in a snapshot; the data that they have now is kept as another snapshot
     Restore(RestoreArgs),
     /// Read the copies in full now; a damaged copy is marked, and made again
     Verify {
@@ -109,7 +109,8 @@ pub(crate) async fn run(session: &mut Session, command: SnapshotCommand) -> Resu
     match command {
         SnapshotCommand::Ls(args) => ls(session, args).await,
         SnapshotCommand::Restore(args) => {
-            restore::run(session, &[args.snapshot], args.node.as_deref()).await
+            let fetched = restore::fetch(session, &[(args.snapshot, args.node)]).await?;
+            fetched.put_in_place(session).await
         }
         SnapshotCommand::Create { name } => create(session, name.as_deref()).await,
         SnapshotCommand::Get { snapshot, file } => get(session, &snapshot, &file).await,
@@ -212,6 +213,12 @@ async fn create(session: &mut Session, name: Option<&str>) -> Result<(), CliErro
             session
                 .out
                 .line(&harmless(one.ids.first().map_or("", String::as_str)))?;
+            for id in one.ids.iter().skip(1) {
+                session.out.note(&format!(
+                    "Another machine has the same data as snapshot {}",
+                    harmless(id)
+                ))?;
+            }
             count += 1;
         }
     }

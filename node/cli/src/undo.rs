@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use shoal_api_types::{
     jobs::{MadeSnapshot, Purpose, UNDO_STEPS},
     objects::{File, Service},
+    spec_defaults::ask_for_the_same,
 };
 use shoal_client::{
     error::CliError,
@@ -18,13 +19,18 @@ use shoal_scheduler::spec::ServiceSpec;
 use crate::{
     file,
     format::{human, words::harmless},
-    plan, remove, restoring,
+    plan,
+    question::confirm,
+    remove, restoring,
     session::Session,
     snapshot,
 };
 
 /// The label of such a config. Its value is the name of the project.
 const LABEL: &str = "shoal.undo-of";
+
+/// Users must confirm an undo that takes back the writes of a longer time. Later updates may have had no snapshot.
+const ASK_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
 /// The option of the commands that update or remove an app.
 #[derive(clap::Args, Clone, Copy, Debug)]
@@ -95,6 +101,54 @@ pub(crate) async fn forget(session: &Session, project: &str, kept: usize) -> Res
             .await?;
     }
     Ok(())
+}
+
+/// Whether two specs run the same program with the same settings.
+pub(crate) fn is_same_version(one: &Value, other: &Value) -> bool {
+    let version = |spec: &Value| {
+        let mut template = spec["TaskTemplate"].clone();
+        template["ForceUpdate"] = 0.into();
+        json!({"TaskTemplate": template, "Labels": {"extras": spec["Labels"][ServiceSpec::EXTRAS_LABEL]}})
+    };
+    ask_for_the_same(&version(one), &version(other))
+}
+
+/// Removes the state that `down` has recorded, if `up` has started the same version again. After an error, it stays.
+pub(crate) async fn forget_restart(
+    session: &Session,
+    project: &str,
+    present: &[Service],
+) -> Option<()> {
+    let (_, config) = configs(session, project).await.ok()?.pop_last()?;
+    let earlier = read(session, &config).await.ok()?.services;
+
+    let is_as_before = |one: &Service| {
+        earlier
+            .iter()
+            .any(|spec| spec["Name"] == one.spec.name && is_same_version(spec, one.spec.json()))
+    };
+    if present.len() == earlier.len() && present.iter().all(is_as_before) {
+        session
+            .client
+            .delete(Target::new("/configs").segment(&config))
+            .await
+            .ok()?;
+    }
+    Some(())
+}
+
+/// Whether an earlier state of its app uses this secret or config.
+pub(crate) async fn needs(session: &Session, file: &File) -> bool {
+    let Some(project) = file.spec.labels.get(ServiceSpec::STACK_LABEL) else {
+        return false;
+    };
+    for config in configs(session, project).await.unwrap_or_default().values() {
+        let point = read(session, config).await;
+        if point.is_ok_and(|point| json!(point.services).to_string().contains(&file.id)) {
+            return true;
+        }
+    }
+    false
 }
 
 impl UndoArgs {
@@ -191,20 +245,63 @@ async fn read(session: &Session, config: &str) -> Result<Point, CliError> {
     let mut point: Point = serde_json::from_slice(&json).map_err(unreadable)?;
     let (mut specs, now) = (json!(point.services).to_string(), objects(session).await?);
     for (name, id) in &point.objects {
-        specs = specs.replace(id, now.get(name).unwrap_or(id));
+        // After `down` and `up`, a file that was `NAME.v2` is `NAME` again.
+        let first = name
+            .rsplit_once(".v")
+            .filter(|(_, number)| number.parse::<u64>().is_ok());
+        if let Some((new_name, new_id)) = now
+            .get_key_value(name)
+            .or_else(|| now.get_key_value(first?.0))
+        {
+            let [old, new] =
+                [name, new_name].map(|path| format!("Name\":{}", json!(path.rsplit('/').next())));
+            specs = specs.replace(id, new_id).replace(&old, &new);
+        }
     }
     point.services = serde_json::from_str(&specs).map_err(unreadable)?;
     Ok(point)
 }
 
+async fn fetch_data(
+    session: &mut Session,
+    point: &Point,
+) -> Result<Vec<restoring::Restore>, CliError> {
+    let (all, mut restores) = (snapshot::all(session, None).await?, Vec::new());
+    for made in &point.snapshots {
+        let found = made
+            .ids
+            .iter()
+            .filter_map(|id| snapshot::find(&all, id).ok())
+            .min_by_key(|(_, one)| one.found.is_damaged);
+        let found = found.ok_or_else(|| {
+            CliError::failed(harmless(&format!(
+                "no machine that is up has snapshot {}. Nothing was changed",
+                made.ids.join(" or ")
+            )))
+        })?;
+        let (restore, _) = snapshot::restore::plan(session, found, None, &point.services).await?;
+        restores.push(restore);
+    }
+    restoring::fetch(session, &restores).await?;
+    Ok(restores)
+}
+
 /// Takes an app back to its last recorded state. Nothing changes until all is checked and fetched.
-pub(crate) async fn run(session: &mut Session, project: &str) -> Result<(), CliError> {
+pub(crate) async fn run(
+    session: &mut Session,
+    project: &str,
+    has_agreed: bool,
+) -> Result<(), CliError> {
     restoring::check_admin(session).await?;
-    let present = restoring::services_of(session, Some(project)).await?;
+
     let (_, config) = configs(session, project).await?.pop_last().ok_or_else(|| {
         CliError::failed(format!(
             "{project} has no update to undo. Only updates of apps with copies can be undone"
         ))
+    })?;
+    let present = restoring::services_of(session, Some(project)).await;
+    let present = present.map_err(|error| {
+        CliError::failed(format!("{error}\nIf the app is down, type `up -d` first"))
     })?;
     let point = read(session, &config).await?;
     let (kept, added): (Vec<_>, Vec<_>) = present
@@ -241,26 +338,16 @@ pub(crate) async fn run(session: &mut Session, project: &str) -> Result<(), CliE
     session
         .out
         .note(&format!("Going back to the version and the data of {age}"))?;
-    let (all, mut restores) = (snapshot::all(session, None).await?, Vec::new());
-    for made in &point.snapshots {
-        let found = made
-            .ids
-            .iter()
-            .filter_map(|id| snapshot::find(&all, id).ok())
-            .min_by_key(|(_, one)| one.found.is_damaged);
-        let found = found.ok_or_else(|| {
-            CliError::failed(harmless(&format!(
-                "no machine that is up has snapshot {}. Nothing was changed",
-                made.ids.join(" or ")
-            )))
-        })?;
-        restores.push(
-            snapshot::restore::plan(session, found, None, &point.services)
-                .await?
-                .0,
-        );
-    }
-    restoring::fetch(session, &restores).await?;
+    let is_recent = point
+        .taken_at
+        .parse()
+        .is_ok_and(|at| (session.now)().duration_since(at) < ASK_AFTER);
+    confirm(
+        session,
+        "The app will lack all later writes. Go on?",
+        has_agreed || is_recent,
+    )?;
+    let restores = fetch_data(session, &point).await?;
     restoring::stop_all(
         session,
         &Vec::from_iter(added.iter().map(|one| one.spec.json().clone())),

@@ -182,6 +182,17 @@ impl Situation {
         )
     }
 
+    /// Whether the tasks may still run on a silent home, because they need no lease.
+    pub(crate) fn may_still_run(&self) -> bool {
+        matches!(
+            self.home,
+            Home::Silent {
+                cause: Silence::Sudden | Silence::Unwitnessed,
+                ..
+            }
+        ) && self.restore_after.is_none()
+    }
+
     fn has_last_copy(&self) -> bool {
         self.copy.as_ref().is_some_and(|copy| copy.is_last)
     }

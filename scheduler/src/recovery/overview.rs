@@ -39,6 +39,10 @@ pub struct CopiedData {
     pub words: String,
     /// The id of the copy that a user could restore. `None`: there is none, or the present data can be read.
     pub restorable: Option<String>,
+    /// The id of the node that would get it. `None`: its home is healthy, or no node can take it.
+    pub standby: Option<String>,
+    /// Whether its tasks may still run on a home that is only cut off.
+    pub may_still_run: bool,
     /// Whether its tasks can't run until most voters are back, or replaced.
     pub lacks_voters: bool,
     /// The time between two copies, if long pauses have made it longer than its setting.

@@ -94,7 +94,9 @@ impl Situation {
                 self.absent_keepers.join(" or ")
             ),
             Step::Blocked(Obstacle::NoStandby | Obstacle::NoLastCopy) if self.is_readable() => {
-                format!("the data can't move: {why}. {repair}")
+                format!(
+                    "the data can't move: {why}. Once you have solved that, it moves within six minutes. {repair}"
+                )
             }
             Step::Blocked(Obstacle::NoStandby | Obstacle::NoLastCopy) => {
                 format!("{copy} can't be restored: {why}. Solve that, or start {home}")
@@ -102,6 +104,9 @@ impl Situation {
             Step::Blocked(Obstacle::Manual) if self.is_readable() => format!(
                 "it does not move by itself. {repair}. Or shut it down, which makes a last copy, and then type: {recover}"
             ),
+            Step::Blocked(Obstacle::Manual) if self.may_still_run() => {
+                format!("only you restore {copy}. {loss}. If {home} is off: {recover} --force")
+            }
             Step::Blocked(Obstacle::Manual) => {
                 format!("only you restore {copy}. {loss}. To restore it: {recover}")
             }

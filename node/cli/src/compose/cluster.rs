@@ -30,6 +30,10 @@ pub(super) struct Deployed {
 }
 
 impl Deployed {
+    pub(super) fn objects(all: &[Self]) -> Vec<Service> {
+        all.iter().map(|one| one.object.clone()).collect()
+    }
+
     /// The services with these names, sorted. Without names, all services of the project.
     pub(super) async fn named(
         session: &Session,

@@ -47,7 +47,11 @@ enum ComposeCommand {
     /// Remove the app's services and networks; its data stays
     Down(down::DownArgs),
     /// Go back to the version before the last update, with the data of that time; the present data is kept as a snapshot
-    Undo,
+    Undo {
+        /// Don't ask before going back more than an hour
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// List the app's tasks
     Ps(ps::PsArgs),
     /// Show the output of services
@@ -83,7 +87,7 @@ pub(super) async fn run(
     match command {
         ComposeCommand::Up(args) => up::run(session, &project, args).await,
         ComposeCommand::Down(args) => down::run(session, &project, args).await,
-        ComposeCommand::Undo => crate::undo::run(session, &project.name()?).await,
+        ComposeCommand::Undo { yes } => crate::undo::run(session, &project.name()?, yes).await,
         ComposeCommand::Ps(args) => ps::run(session, &project.name()?, args).await,
         ComposeCommand::Logs(args) => logs::run(session, &project.name()?, &args).await,
         ComposeCommand::Exec(args) => exec::run(session, &project.name()?, args).await,

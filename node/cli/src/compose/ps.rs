@@ -99,8 +99,9 @@ pub(super) async fn run(
         }
     }
     args.list.print(&mut session.out, &LAYOUT, rows)?;
-    let overview =
-        crate::recover::overview_of(session, services.iter().map(|one| &one.object)).await;
+    let overview = crate::recover::overview_of(session, services.iter().map(|one| &one.object))
+        .await
+        .unwrap_or_default();
     crate::recover::warn(session, &overview)?;
     summary::warn_of_outdated(session, &summary::data(&services, &cluster), &cluster)
 }

@@ -355,8 +355,9 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
     } else {
         print_limits(session, project, &services, &cluster).await?;
     }
-    let overview =
-        crate::recover::overview_of(session, services.iter().map(|one| &one.object)).await;
+    let overview = crate::recover::overview_of(session, services.iter().map(|one| &one.object))
+        .await
+        .unwrap_or_default();
     if overview.copied.len() > 1 {
         let names = Vec::from_iter(overview.copied.iter().map(|one| one.name.as_str())).join(", ");
         session.out.line(&format!(

@@ -99,7 +99,7 @@ pub(super) async fn run(
     }
     let copies = ProjectCopies::stored(session, project.name()).await?.with(
         &args.copies,
-        crate::recover::overview(session).await.can_copy_together,
+        args.copies.are_given() && crate::recover::overview(session).await?.can_copy_together,
     )?;
     if !args.plan {
         images::provide(session, &project, &selected, &args.images).await?;
@@ -160,7 +160,7 @@ pub(super) async fn run(
         args.yes || !(is_switch || announcement.is_some()),
     )?;
     if changes.is_update() {
-        let all = Vec::from_iter(deployed.iter().map(|one| one.object.clone()));
+        let all = Deployed::objects(&deployed);
         args.undo
             .prepare(session, project.name(), &all, true)
             .await?;
@@ -169,6 +169,10 @@ pub(super) async fn run(
     takeover.stop(session, &plan).await?;
     let began = (session.now)();
     let ids = changes.make(session, args.write).await?;
+    if deployed.is_empty() {
+        let started = Deployed::named(session, project.name(), &[]).await?;
+        crate::undo::forget_restart(session, project.name(), &Deployed::objects(&started)).await;
+    }
     let goal = if args.wait {
         Goal::RunningOrComplete
     } else {

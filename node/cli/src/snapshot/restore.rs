@@ -20,22 +20,37 @@ use crate::{
     session::Session,
 };
 
-/// Replaces the data of slots with the snapshots that have these ids.
-pub(crate) async fn run(
+/// Snapshots that are unpacked, but have not replaced any data yet.
+pub(crate) struct Fetched {
+    restores: Vec<Restore>,
+    specs: Vec<Value>,
+}
+
+impl Fetched {
+    pub(crate) async fn put_in_place(self, session: &mut Session) -> Result<(), CliError> {
+        restoring::replace_volumes(session, &self.restores, &self.specs).await?;
+        restoring::start(session, &self.restores, &self.specs).await
+    }
+
+    pub(crate) async fn discard(self, session: &Session) {
+        restoring::discard(session, &self.restores).await;
+    }
+}
+
+/// `wanted`: the ids of snapshots, each with the node that must get it.
+pub(crate) async fn fetch(
     session: &mut Session,
-    ids: &[String],
-    node: Option<&str>,
-) -> Result<(), CliError> {
+    wanted: &[(String, Option<String>)],
+) -> Result<Fetched, CliError> {
     let (all, mut restores, mut specs) = (all(session, None).await?, Vec::new(), Vec::new());
-    for id in ids {
-        let (restore, mut writers) = plan(session, find(&all, id)?, node, &[]).await?;
+    for (id, node) in wanted {
+        let (restore, mut writers) = plan(session, find(&all, id)?, node.as_deref(), &[]).await?;
         writers.retain(|spec| !specs.contains(spec));
         restores.push(restore);
         specs.extend(writers);
     }
     restoring::fetch(session, &restores).await?;
-    restoring::replace_volumes(session, &restores, &specs).await?;
-    restoring::start(session, &restores, &specs).await
+    Ok(Fetched { restores, specs })
 }
 
 /// The restore of a snapshot, and the specs of the services that write to its volumes. `earlier`: specs that count in

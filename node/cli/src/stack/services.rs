@@ -102,15 +102,10 @@ impl<'a> StackService<'a> {
 
     /// Whether its new tasks differ from the present ones. A mere restart must not push the way back from an update away.
     pub(super) fn is_new_version(&self) -> bool {
-        let version = |json: &Value| {
-            let mut json = json.clone();
-            json["TaskTemplate"]["ForceUpdate"] = 0.into();
-            serde_json::json!({"TaskTemplate": json["TaskTemplate"], "Labels": {"extras": json["Labels"][shoal_scheduler::spec::ServiceSpec::EXTRAS_LABEL]}})
-        };
         self.is_changed()
-            && self.known.is_none_or(|known| {
-                !ask_for_the_same(&version(known.spec.json()), &version(&self.spec))
-            })
+            && self
+                .known
+                .is_none_or(|known| !crate::undo::is_same_version(known.spec.json(), &self.spec))
     }
 
     /// The change, for the agent to check.
@@ -121,6 +116,16 @@ impl<'a> StackService<'a> {
     /// The id. None: the service has to be created.
     pub(super) fn id(&self) -> Option<&'a str> {
         self.known.map(|known| known.id.as_str())
+    }
+
+    /// The service, if nobody has changed its spec since it was read. Its version also grows when an earlier update ends.
+    async fn with_same_spec(&self, session: &Session) -> Option<Service> {
+        let known = self.known?;
+        let target = Target::new("/services")
+            .segment(&known.id)
+            .with("as-written", true);
+        let now: Service = session.client.get(target).await.ok()?;
+        (now.spec.json() == known.spec.json()).then_some(now)
     }
 
     /// Creates or updates the service. Returns its id.
@@ -141,9 +146,21 @@ impl<'a> StackService<'a> {
             }
         };
         session.out.line(&line)?;
-        let credentials = self.credentials.clone();
-        let written = session.client.post_with(&target, &self.spec, credentials);
-        let written = written.await.map_err(|error| match error {
+        let post = async |target| {
+            session
+                .client
+                .post_with(&target, &self.spec, self.credentials.clone())
+                .await
+        };
+        let mut written = post(target).await;
+        if written
+            .as_ref()
+            .is_err_and(|error| error.to_string().contains("out of sequence"))
+            && let Some(now) = self.with_same_spec(session).await
+        {
+            written = post(Target::update("/services", &now, write)).await;
+        }
+        let written = written.map_err(|error| match error {
             CliError::Failed(message) => {
                 CliError::failed(format!("service {}: {message}", self.name))
             }

@@ -59,7 +59,7 @@ pub(super) fn next_name(name: &str, all: &[File]) -> String {
     }
 }
 
-/// Removes those of these versions that no service uses, or would use after a rollback.
+/// Removes those of these versions that no service uses, or would use after a rollback or an undo.
 pub(super) async fn remove_unused(
     session: &mut Session,
     kind: Kind,
@@ -77,7 +77,10 @@ pub(super) async fn remove_unused(
     {
         let (id, name) = (version.id.as_str(), version.spec.name.as_str());
         let as_certificate = format!("\"shoal.certificate\":\"{name}\"");
-        if !services.contains(id) && !services.contains(&as_certificate) {
+        if !services.contains(id)
+            && !services.contains(&as_certificate)
+            && !crate::undo::needs(session, version).await
+        {
             remove::part(session, kind.word(), id, name, write).await?;
         }
     }

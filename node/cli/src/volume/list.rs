@@ -88,7 +88,7 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
         session.out.note(&harmless(gap))?;
     }
     if args.is_table() {
-        let overview = crate::recover::overview(session).await;
+        let overview = crate::recover::overview(session).await.unwrap_or_default();
         crate::recover::warn(session, &overview)?;
     }
     let aside = volumes.iter().flat_map(|volume| {

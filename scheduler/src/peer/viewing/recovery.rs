@@ -6,7 +6,7 @@ use crate::{
         orders::volume::{assessment::Assessment, copies},
     },
     reconcile::SlotKey,
-    recovery::{CopiedData, DataOverview, Home, Obstacle, Step},
+    recovery::{CopiedData, DataOverview, Home, Obstacle, Standby, Step},
     spec::ServiceSpec,
     view::{ClusterView, PendingSlot, harmless},
 };
@@ -15,9 +15,14 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
     let (desired, catalog) = (&known.desired, &known.desired.catalog);
     let copied = copies::copied_groups(desired).into_iter().map(|copied| {
         let Assessment {
-            situation, report, ..
+            situation,
+            report,
+            standbys,
+            ..
         } = Assessment::of(known, &copied);
         let (slot, group, _) = copied;
+        let is_shutting_down = matches!(situation.home, Home::Silent { .. })
+            && known.nodes.presence.is_alive(&group.from);
         CopiedData {
             name: copies::name_of(desired, &slot, &group),
             services: group.slots.iter().map(|slot| slot.0).collect(),
@@ -28,8 +33,13 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             restorable: situation
                 .copy
                 .as_ref()
-                .filter(|_| !situation.is_readable())
+                .filter(|copy| !situation.is_readable() && (copy.is_last || !is_shutting_down))
                 .map(|copy| copy.id.clone()),
+            standby: standbys
+                .first()
+                .filter(|_| !matches!(situation.standby, Standby::Failed(_)))
+                .map(ToString::to_string),
+            may_still_run: situation.may_still_run(),
             lacks_voters: !situation.has_majority && situation.restore_after.is_some(),
             slowed_to: Some(report.slowed_to).filter(|time| !time.is_zero()),
         }

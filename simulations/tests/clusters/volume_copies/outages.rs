@@ -99,3 +99,49 @@ fn the_last_machine_is_told_the_way_that_loses_least() {
         assert!(!format!("{:?}", view(&mut world, last).pending).contains("release"));
     }
 }
+
+#[test]
+fn users_are_offered_no_older_copy_while_the_home_makes_its_last_one() {
+    let (mut world, _) = with_uncopied_write(5);
+    let offered = |world: &World| {
+        let mut overview = world.machines[1].peer.as_ref().unwrap().data_overview();
+        overview.copied.remove(0).restorable
+    };
+    world.runtime.copy = SECOND * 15..=SECOND * 15;
+    world.leave(0);
+    pass(&mut world, SECOND * 10);
+    assert_eq!(offered(&world), None);
+    pass(&mut world, SECOND * 15);
+    assert!(offered(&world).is_some());
+}
+
+#[test]
+fn without_a_lease_users_must_confirm_that_a_silent_home_is_off() {
+    let mut world = with(&[DB], &[("restore_after", "never")], 3, 1);
+    world.links.partition(&[0], &[1, 2]);
+    pass(&mut world, SECOND * 60);
+    assert_warns(&mut world, 1, "If n1 is off: shoal recover db --force");
+}
+
+#[test]
+fn only_a_protected_task_without_restarts_runs_again_after_a_power_cut() {
+    let mut world = World::cluster(1, Profile::Lan, 1);
+    let (mut web, mut plain) = (spec("web", &[]), spec("plain", &[]));
+    web["Labels"] = json!({shoal_scheduler::spec::ServiceSpec::COPIES_LABEL: "2"});
+    for spec in [&mut web, &mut plain] {
+        spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([]);
+    }
+    for mut spec in [spec(DB, &[("restore_after", "never")]), web, plain] {
+        spec["TaskTemplate"]["RestartPolicy"] = json!({"Condition": "none"});
+        let spec_json = spec.to_string();
+        ordered(&mut world, 0, Order::CreateService { spec_json });
+    }
+    let counts = |world: &mut World| {
+        pass(world, SECOND * 60);
+        [DB, "web", "plain"].map(|name| world.running_tasks(name).len())
+    };
+    assert_eq!(counts(&mut world), [1, 1, 1]);
+    world.cut_power(0);
+    world.boot(0);
+    assert_eq!(counts(&mut world), [1, 1, 0]);
+}

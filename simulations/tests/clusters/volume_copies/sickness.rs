@@ -112,3 +112,13 @@ fn the_death_of_a_standby_during_the_recovery_loses_nothing() {
         assert!(writes(&world, 3 - standby).starts_with(&before), "{delay}");
     }
 }
+
+#[test]
+fn a_dead_voter_that_keeps_data_on_a_full_disk_is_named() {
+    let (mut world, _) = with_uncopied_write(9);
+    world.cut_power(2);
+    pass(&mut world, SECOND * 10);
+    set_full(&mut world, 0, true);
+    pass(&mut world, SECOND * 60);
+    assert_warns(&mut world, 1, "until you start n3");
+}

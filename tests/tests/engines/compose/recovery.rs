@@ -52,7 +52,9 @@ fn an_update_is_undone_with_its_data_and_single_files_come_out_of_snapshots() {
   web: {IDLE, volumes: ['./up:/up'], depends_on: [db]}
 volumes: {data: }",
     );
-    app.sh("V=1 c up -d --copies 1 --restore-after never; echo photo >up/p");
+    app.sh(
+        "V=1 c up -d --copies 1 --restore-after never --copy-folder ../oops/up; echo photo >up/p",
+    );
     app.soon("c -p oops exec db cat /data/f", "1");
     // Commands wait during the pause.
     app.sh("{ shoal snapshot create oops >id || true; touch over; } & until [ -e over ]; do c -p oops exec db true; done");
@@ -64,6 +66,8 @@ volumes: {data: }",
     );
     app.on(1, "shoal snapshot get $(cat id) db:/data/none")
         .refused(&["has no file none"]);
+    // A restart is no update.
+    app.sh("export V=2; c down; c up -d");
     app.on(2, "c -p oops undo").ok();
     app.soon("c -p oops exec db cat /data/f; cat up/p", "11photo");
     app.on(2, "c -p oops undo").refused(&["no update to undo"]);

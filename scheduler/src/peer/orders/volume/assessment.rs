@@ -153,7 +153,14 @@ impl Assessment {
                     .unwrap_or_else(|| "no other manager that is up may run the task".to_owned()),
             ),
             Some(_) if lacks_votes => {
-                Standby::Failed("too few voters can write to their disks".to_owned())
+                let mut all = voters.into_iter().flat_map(|voters| voters.nodes());
+                let dead = all.find(|node| !is_up(known, node));
+                let advice = dead
+                    .map(|node| format!(", until you start {}", desired.name_for_people(&node)));
+                Standby::Failed(format!(
+                    "too few voters can write to their disks{}",
+                    advice.unwrap_or_default()
+                ))
             }
             Some((Some(why), _)) => Standby::Failed(why),
             Some((None, true)) => Standby::Unsteady,
