@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn in_mode_host_only_the_published_port_is_used() {
         let ports = Ports::default();
-        let published = free_port().unwrap();
+        let published = Ports::default().choose_one(Protocol::Tcp).unwrap();
         let both = [Protocol::Tcp, Protocol::Udp].map(|one| in_mode_host(published, one));
         let chosen = ports.choose(&both).unwrap();
         assert_eq!((chosen[0].host, chosen[1].host), (published, published));
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_target_that_is_published_in_both_modes_has_one_port() {
         let ports = Ports::default();
-        let published = free_port().unwrap();
+        let published = Ports::default().choose_one(Protocol::Tcp).unwrap();
         let mut both = [
             wanted(80, Protocol::Tcp),
             in_mode_host(published, Protocol::Tcp),
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn two_tasks_can_have_the_same_port_with_different_protocols() {
         let ports = Ports::default();
-        let published = free_port().unwrap();
+        let published = Ports::default().choose_one(Protocol::Tcp).unwrap();
         let choose = |protocol| ports.choose(&[in_mode_host(published, protocol)]);
         let tcp = choose(Protocol::Tcp).unwrap();
         let udp = choose(Protocol::Udp).unwrap();
