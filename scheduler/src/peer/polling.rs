@@ -123,7 +123,7 @@ impl Peer {
         self.poll_membership();
         self.give_up_unsent_calls();
         self.known.nodes.presence_due = self.known.nodes.presence.deadline(now);
-        self.known.note_knowing();
+        self.known.note_knowing(!self.out.disk.takes_own());
     }
 
     /// Whether this node polls only its membership protocol, because the other parts have nothing to do.

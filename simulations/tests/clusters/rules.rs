@@ -106,3 +106,15 @@ fn a_singleton_waits_if_all_machines_that_may_run_it_reach_too_few_voters() {
     stays_quiet(&mut world, 4);
     assert!(world.running_tasks("bot").is_empty());
 }
+
+#[test]
+fn a_founder_answers_users_only_when_it_has_its_name() {
+    let mut world = World::new(1, Profile::Lan, 1);
+    world.machines[0].disk.delay = MINUTE / 60..=MINUTE / 60;
+    world.boot(0);
+    assert!(world.run_until(MINUTE, |world| {
+        world.machines[0].peer.as_ref().unwrap().knows_cluster()
+    }));
+    let view = world.machines[0].peer.as_mut().unwrap().view();
+    assert_eq!(view.nodes[&view.this_node].hostname, "n1");
+}

@@ -31,8 +31,18 @@ impl Knowledge {
     }
 
     /// Updates whether this node knows enough about its cluster. This stays true until the node stops.
-    pub(crate) fn note_knowing(&mut self) {
-        self.life.knows_cluster = self.life.knows_cluster || self.has_learned();
+    /// `is_writing`: whether writes of this node are on their way to a working disk.
+    pub(crate) fn note_knowing(&mut self, is_writing: bool) {
+        // Users would not find this node by its name before its facts are written.
+        let awaits_name = || {
+            is_writing
+                && self
+                    .desired
+                    .catalog
+                    .member(&self.me())
+                    .is_some_and(|own| own.facts.hostname != self.config.facts.hostname)
+        };
+        self.life.knows_cluster = self.life.knows_cluster || (self.has_learned() && !awaits_name());
     }
 
     fn has_learned(&self) -> bool {
