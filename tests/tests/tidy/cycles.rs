@@ -70,10 +70,11 @@ fn visit(
     cycle
 }
 
-/// The modules of `net` that connect clients to tasks. All others are the transport between nodes.
-const DATA_PATH: [&str; 9] = [
+/// The modules of `net` that connect clients to tasks, and their adapters. All others are the transport between nodes.
+const DATA_PATH: [&str; 10] = [
     "backends",
     "balancer",
+    "compat",
     "copying",
     "directory",
     "names",

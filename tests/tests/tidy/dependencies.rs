@@ -18,6 +18,7 @@ pub(super) const CRATES: [(&str, &str, &[&str]); 18] = [
             "shoal-cli",
             "shoal-compose",
             "shoal-host",
+            "shoal-net",
             "shoal-runtime",
             "shoal-storage",
         ],

@@ -31,7 +31,10 @@ impl Modules {
         let known: BTreeSet<Path> = sources.iter().map(module).collect();
         let modules = sources.iter().map(|file| {
             let module = module(file);
-            let paths = paths(&without_tests(&file.text)).into_iter();
+            // A module that only gives an adapter its released path does not depend on it.
+            let text =
+                without_tests(&file.text).replace("pub use crate::compat::", "pub use released::");
+            let paths = paths(&text).into_iter();
             let paths = paths.filter_map(|path| from_root(&known, &module, path));
             (module.clone(), paths.collect())
         });
