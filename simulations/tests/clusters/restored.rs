@@ -108,9 +108,14 @@ fn a_purged_removal_is_not_undone_by_an_old_disk() {
         agree(&mut world, SECOND * 60);
         let expected = vec![vec!["new".to_owned(), "stays".to_owned()]; 3];
         assert_eq!(services(&mut world), expected, "seed {seed}");
-        world.run_for(SECOND * 30);
+        // The returning machine draws its share after 20 s. For 10 s more, such a slot runs twice by design.
+        world.run_for(SECOND * 40);
         assert!(world.running_tasks("old").is_empty(), "seed {seed}");
-        assert!(world.runs_exactly("stays", 2) && world.runs_exactly("new", 2));
+        assert!(
+            world.runs_exactly("stays", 2) && world.runs_exactly("new", 2),
+            "seed {seed}: {:?}",
+            ["stays", "new"].map(|name| world.running_tasks(name))
+        );
     }
 }
 
