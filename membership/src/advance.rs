@@ -7,7 +7,7 @@ use foca::State;
 use crate::packet::{Passed, PassedMessage};
 use crate::{
     Liveness, Membership, NodeId, Now, Output,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
     confirm::{Step, Suspicion, Verdict},
     effects::Effects,
     membership::Swim,
@@ -145,7 +145,7 @@ impl Membership {
             return;
         };
         if !self.still_holds(suspicion) {
-            if bugs::is(Bug::RefutedSuspectToldDead)
+            if bugs::is_planted(PlantedBug::RefutedSuspectToldDead)
                 && let Verdict::Probed(timer) = suspicion.verdict.clone()
             {
                 self.drive(|foca, effects| foca.handle_timer(timer, effects));
@@ -191,8 +191,8 @@ impl Membership {
     /// Asks the suspect directly. Every second question also goes through another member.
     fn ask(&mut self, member: NodeId, number: u64, question: AliveQuestion) {
         self.outputs.send(&question.suspect, question.to_packet());
-        let asks_others =
-            self.config.ask_through_others && !bugs::is(Bug::SuspectAskedDirectlyOnly);
+        let asks_others = self.config.ask_through_others
+            && !bugs::is_planted(PlantedBug::SuspectAskedDirectlyOnly);
         let last_helper = match asks_others {
             true => self.suspicions.last_helper(member, number),
             false => None,

@@ -1,12 +1,13 @@
 //! Known bugs that tests put back, one at a time. The simulator must find each of them, or its silence proves nothing
 //! about unknown bugs (after openraft's `tests-turmoil`).
 //!
-//! Only builds for tests and for the simulator turn the feature `bugs` on. Without it, [`is`] is the constant `false`,
+//! Only builds for tests and for the simulator turn the feature `bugs` on. Without it, [`is_planted`] is the constant `false`,
 //! and the compiler removes the code of all bugs.
 
 /// A bug that Shoal or another project had, and the rule that it breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Bug {
+#[non_exhaustive]
+pub enum PlantedBug {
     /// The incarnations that a node reserves never reach its disk. After a restart it reuses its last incarnation.
     /// Other nodes then ignore its reports, because they hold later reports of the same incarnation. Breaks:
     /// an incarnation is persisted. Known from foca (issue 25: identities that wrap around) and Corrosion,
@@ -79,37 +80,54 @@ pub enum Bug {
     /// node runs the service. Breaks: a singleton never runs twice. Known from Kubernetes: its client library for
     /// electing a leader does not guarantee that only one client acts as the leader.
     LeaseOutlived,
+    /// The wait for a missing home also counts while a node is alone. So an outage of the switch rolls a healthy database
+    /// back. Breaks: no data is dropped while a reachable machine has it.
+    WaitCountsAlone,
+    /// A machine counts as healthy as long as its agent answers. Breaks: what can run, runs.
+    SickHomeKeepsData,
+    /// Voters are asked only directly, so machines behind NATs get no leases. Breaks: nothing healthy stops.
+    VotersAskedDirectlyOnly,
+    /// Of two machines, the one that runs nothing may be the only voter. Breaks: nothing healthy stops.
+    SpareVotesAlone,
+    /// A task that waits for its lease does not count as trouble. Breaks: lasting trouble raises an alarm.
+    WaitingTaskUnnoticed,
 }
 
 #[cfg(feature = "bugs")]
 mod injected {
     use std::cell::Cell;
 
-    use super::Bug;
+    use super::PlantedBug;
 
     thread_local! {
-        static INJECTED: Cell<Option<Bug>> = const { Cell::new(None) };
+        static INJECTED: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     }
 
     /// Puts this bug back into all code that runs on this thread, and removes the previous one. `None` only removes.
-    pub fn inject(bug: Option<Bug>) {
+    pub fn plant(bug: Option<PlantedBug>) {
         INJECTED.set(bug);
     }
 
     /// Whether this bug was put back on this thread.
     #[must_use]
-    pub fn is(bug: Bug) -> bool {
+    pub fn is_planted(bug: PlantedBug) -> bool {
         INJECTED.get() == Some(bug)
     }
 }
 
 #[cfg(feature = "bugs")]
-pub use injected::{inject, is};
+pub use injected::{is_planted, plant};
+
+#[cfg(feature = "bugs")]
+#[allow(deprecated, reason = "its released path")]
+pub use crate::compat::inject;
+#[allow(deprecated, reason = "their released paths")]
+pub use crate::compat::{Bug, is};
 
 /// Whether this bug was put back. Always false without the feature `bugs`.
 #[cfg(not(feature = "bugs"))]
 #[inline(always)]
 #[must_use]
-pub const fn is(_bug: Bug) -> bool {
+pub const fn is_planted(_bug: PlantedBug) -> bool {
     false
 }

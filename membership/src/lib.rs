@@ -12,6 +12,7 @@ mod advance;
 pub mod bugs;
 mod claims;
 pub mod codec;
+mod compat;
 mod config;
 mod confirm;
 mod deafness;
@@ -53,3 +54,6 @@ pub use output::Output;
 pub use packet::{MAX_PACKET, PacketError};
 pub use snapshot::Snapshot;
 pub use time::Now;
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Image;
