@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use shoal_membership::{ClusterId, SecretKey, codec::encode};
 use shoal_scheduler::{
-    gossip::{Answer, Question, Trade, answer_trade, compare_with, find_differences, seal_message},
+    gossip::{Answer, Query, Trade, answer_trade, comparison, find_differences, seal_message},
     observed::Observed,
     registry::{Admission, Key, Registry, kind},
 };
@@ -54,9 +54,9 @@ fn main() {
 fn sync(one: &Registry, other: &mut Registry) {
     let observed = Observed::default();
     let start = Instant::now();
-    let question = compare_with(other, &observed, 0);
+    let question = comparison(other, &observed, 0);
     let mut bytes = seal_message(&question).len();
-    let Question::Compare {
+    let Query::Compare {
         desired,
         observed: records,
         ..

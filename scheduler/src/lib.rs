@@ -42,6 +42,7 @@
 
 pub mod access;
 pub mod addressing;
+mod compat;
 pub mod file;
 pub mod floating;
 pub mod generic;

@@ -207,15 +207,23 @@ pub enum Order {
     Signed(Box<Drafted>, String),
 }
 
-/// Stands between the id of a token and its zone.
-pub(crate) const BEFORE_ZONE: char = '\0';
-
-impl Order {
-    /// [`Self::AddToken`] for a token whose machines join this zone.
-    #[must_use]
-    pub fn add_zone_token(id: &str, record: TokenRecord, zone: &str) -> Self {
-        Self::AddToken(format!("{id}{BEFORE_ZONE}{zone}"), record)
-    }
+/// Any change that a user asks for. [`Order`] can't get further variants, so these are here.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Command {
+    /// Carry out an order.
+    Order(Order),
+    /// Like [`Order::AddToken`], for a token whose machines join a zone.
+    AddZoneToken {
+        /// The id of the token.
+        id: String,
+        /// Its public half.
+        record: TokenRecord,
+        /// The name of the zone.
+        zone: String,
+    },
+    /// Like [`Order::By`].
+    By(GrantId, Box<Command>),
 }
 
 /// An order that waits for its person's signature.

@@ -13,6 +13,7 @@ mod network;
 mod node;
 mod partition;
 mod port_troubles;
+mod troubles;
 mod utc;
 mod voters;
 mod zone;
@@ -34,6 +35,7 @@ pub use node::{NodeFacts, NodeStatus, NodeView};
 pub use partition::{MetAgain, PartitionReport, RanTwice, SettledConflict, StoppedTask};
 pub use port_troubles::{port_troubles, range_troubles};
 use shoal_membership::{ClusterId, NodeId};
+pub use troubles::Trouble;
 pub use utc::utc;
 pub use voters::{VoterView, VotersView};
 pub use zone::{ServiceInZone, ZoneView};
@@ -44,6 +46,9 @@ use crate::{
     task::{FileId, NetworkId, ServiceId, Slot, TaskId, TaskReport},
     update::Stage,
 };
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Apart;
 
 /// The whole cluster, as this node knows it.
 #[derive(Clone, Debug)]
@@ -68,7 +73,7 @@ pub struct ClusterView {
     pub tasks: BTreeMap<TaskKey, TaskView>,
     /// Slots that have no task, because no node is suitable or because their service wants to wait.
     pub pending: Vec<PendingSlot>,
-    /// Since when this node has seen these slots pending (wall time since 1970).
+    /// Since when this node has seen slots pending, or their tasks without a lease or a file (wall time since 1970).
     pub pending_since: BTreeMap<(ServiceId, Slot), Duration>,
     /// The node with the local volumes of each slot that has any.
     pub homes: BTreeMap<(ServiceId, Slot), NodeId>,

@@ -15,7 +15,7 @@ use shoal_membership::{
 use shoal_scheduler::{
     generic::Assigned,
     gossip::{
-        Answer, Appeal, Differences, Dot, Heartbeat, Question, RemovalProof, Rumour, seal_datagram,
+        Answer, Appeal, Differences, Dot, Heartbeat, Query, RemovalProof, Rumour, seal_datagram,
         seal_message,
     },
     lease,
@@ -269,7 +269,7 @@ fn leases(all: &mut Formats) {
         voters: voters(),
         request: lease::Request::Leases(statement),
     };
-    all.add("lease-question", &Question::Lease(question));
+    all.add("lease-question", &Query::Lease(question));
     let verdict = lease::Verdict {
         service: ServiceId(3),
         number: 4,
@@ -295,13 +295,13 @@ fn leases(all: &mut Formats) {
 }
 
 fn questions(all: &mut Formats) {
-    let compare = Question::Compare {
+    let compare = Query::Compare {
         desired: vec![1],
         observed: vec![2],
         members: 3,
     };
     all.add("compare", &compare);
-    let trade = Question::Trade {
+    let trade = Query::Trade {
         writes: vec![write()],
         records: vec![record()],
         members: vec![1],
@@ -310,7 +310,7 @@ fn questions(all: &mut Formats) {
     };
     all.add("trade", &trade);
     let writes = vec![write()];
-    all.add("hold", &Question::Hold { writes });
+    all.add("hold", &Query::Hold { writes });
     let (key, hash) = (1, 2);
     let dot = Dot {
         key,

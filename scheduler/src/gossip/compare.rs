@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::wire::{Answer, BucketLeaves, Differences, Question};
+use super::wire::{Answer, BucketLeaves, Differences, Query};
 use crate::{
     observed::{Observed, Record},
     registry::{BUCKETS, DigestTree, ENDORSED_MAX, Leaf, Registry, SignedBytes, WriteId},
@@ -24,8 +24,8 @@ const WANTED_MAX: usize = 4_096;
 
 /// The question that starts an exchange.
 #[must_use]
-pub fn compare_with(registry: &Registry, observed: &Observed, members: u64) -> Question {
-    Question::Compare {
+pub fn comparison(registry: &Registry, observed: &Observed, members: u64) -> Query {
+    Query::Compare {
         desired: registry.digests().buckets().to_vec(),
         observed: observed.digests().buckets().to_vec(),
         members,

@@ -5,14 +5,19 @@
 
 mod appeal;
 mod compare;
+mod envelope;
 mod signal;
 mod wire;
 
 pub use appeal::{Appeal, Dot, RemovalProof, digest_of};
-pub use compare::{Trade, answer_trade, compare_with, find_differences, may_be_cut};
+pub use compare::{Trade, answer_trade, comparison, find_differences, may_be_cut};
+pub use envelope::Envelope;
+pub(crate) use envelope::Letter;
 pub(crate) use signal::{Relayed, Signal};
-pub(crate) use wire::ZoneQuestion;
 pub use wire::{
-    Answer, BucketLeaves, Differences, Heartbeat, MESSAGE_BYTES_MAX, Question, Rumour,
-    WIRE_VERSION, WireError, open_datagram, open_message, seal_datagram, seal_message,
+    Answer, BucketLeaves, Differences, Heartbeat, MESSAGE_BYTES_MAX, Query, Rumour, WIRE_VERSION,
+    WireError, open_datagram, open_message, seal_datagram, seal_message,
 };
+
+#[allow(deprecated, reason = "their released paths")]
+pub use crate::compat::{Question, compare_with};

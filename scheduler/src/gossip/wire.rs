@@ -90,7 +90,8 @@ numbered!(Rumour { 1 writes, 2 records });
 
 /// A question to a peer on a two-way stream. The peer that answers keeps no state.
 #[derive(Clone, Debug)]
-pub enum Question {
+#[non_exhaustive]
+pub enum Query {
     /// Asks in which buckets and members two peers differ.
     Compare {
         /// Bucket digests of the desired state. Empty: not asked for.
@@ -120,29 +121,27 @@ pub enum Question {
     },
     /// Asks a voter about leases. Older versions answer `NotUnderstood`.
     Lease(lease::VoterQuestion),
+    /// Asks a voter of a zone about the leases of that zone.
+    ZoneLease {
+        /// The name of the zone.
+        zone: String,
+        /// The question.
+        question: Box<lease::VoterQuestion>,
+    },
+    /// A question about leases on its way through a relay. The answer is an envelope, too.
+    Relayed(Box<super::Envelope>),
     /// A question of a newer version.
     Unknown,
 }
 
-numbered!(enum Question {
+numbered!(enum Query {
     1 Compare { 1 desired, 2 observed, 3 members },
     2 Trade { 1 writes, 2 records, 3 members, 4 want_writes, 5 want_records },
     3 Hold { 1 writes },
     4 Lease(1 question),
+    5 ZoneLease { 1 zone, 2 question },
+    6 Relayed(1 envelope),
 } else Unknown);
-
-/// Further questions. Their numbers continue those of [`Question`], which reads them as unknown.
-#[derive(Clone, Debug)]
-pub(crate) enum ZoneQuestion {
-    /// Asks a voter of a zone about the leases of that zone.
-    Lease {
-        zone: String,
-        question: Box<lease::VoterQuestion>,
-    },
-    Unknown,
-}
-
-numbered!(enum ZoneQuestion { 5 Lease { 1 zone, 2 question }, } else Unknown);
 
 /// Leaves of one bucket: (digest of the key, digest of its state).
 pub type BucketLeaves = (u8, Vec<(u64, u64)>);
@@ -260,7 +259,7 @@ mod tests {
             }
             let _ = open_datagram(&bytes);
             let _ = open_message::<Rumour>(&bytes);
-            let _ = open_message::<Question>(&bytes);
+            let _ = open_message::<Query>(&bytes);
             let _ = open_message::<Answer>(&bytes);
         }
     }

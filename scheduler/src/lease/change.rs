@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{
     messages::{Ballot, Inquiry, Proposal, Reply, Request, VoterAnswer, VoterQuestion},
@@ -151,7 +151,7 @@ impl Change {
                     return None;
                 }
                 let since = *since.get_or_insert(now);
-                let wait = match bugs::is(Bug::VotersSettledAtOnce) {
+                let wait = match bugs::is_planted(PlantedBug::VotersSettledAtOnce) {
                     true => Duration::ZERO,
                     false => voters.longest(),
                 };

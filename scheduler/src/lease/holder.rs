@@ -212,7 +212,7 @@ impl Holder {
                 lease.votes.insert(voter, Vote::Against(opinion));
             }
         }
-        lease.judge(voters, now);
+        lease.judge(self.me, voters, now);
     }
 
     /// When [`Self::poll`] has something to do next. Leases that this node has may end at this time, too.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 /// The default. Another node replaces a dead holder within a second after the lease has ended.
 pub const DEFAULT: Duration = Duration::from_secs(9);
@@ -64,7 +64,7 @@ pub(super) fn is_allowed(length: Duration) -> bool {
 /// fast one. Quartz clocks are much better. But chrony makes a wrong clock up to 8.3 % faster or slower until it is
 /// right, and that also changes `CLOCK_BOOTTIME`.
 pub(super) fn that_counts(length: Duration) -> Duration {
-    if bugs::is(Bug::LeaseOutlived) {
+    if bugs::is_planted(PlantedBug::LeaseOutlived) {
         return length.saturating_mul(20);
     }
     length.saturating_mul(9) / 11

@@ -27,6 +27,8 @@
 //! - A restarted agent does not know which leases it had. Until they have ended, it gives none back, and asks only for
 //!   those whose tasks it has found running.
 //!
+//! **With two voters.** A new lease needs both votes. So a holder that is one of the two renews it with its own vote alone.
+//!
 //! **If the voters change.** Each set has a number, and only the present set can choose the next one. The choice is
 //! Paxos, with promises that are on the disk before a voter answers. So there is one set for each number. When a voter
 //! has a set on its disk, it never again grants a lease by an earlier set. A new set is young at first: a lease needs a
@@ -35,6 +37,7 @@
 //! - A lease by A and one by the young B both need a majority of A, so they have a voter in common.
 //! - B votes alone only when a majority of A has confirmed that it knows B, and the length of a lease has passed since.
 //!   Each lease by A needed one of these voters, which granted it before it knew B. So it has ended.
+//!   If A is a single voter that has no lease left, nobody has to wait.
 //! - C can be chosen only when B votes alone. So no lease by A is left when C begins.
 //!
 //! A holder keeps its lease meanwhile: it asks both sets as soon as it hears of the new one.

@@ -1,10 +1,13 @@
 //! The leases that a voter has granted. They are never written to the disk.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
     numbered,
 };
 
@@ -73,7 +76,7 @@ impl Table {
         now: Duration,
     ) -> Reply {
         self.forget_ended(now);
-        let verdicts = if now < self.waits_until && !bugs::is(Bug::LeasesForgotten) {
+        let verdicts = if now < self.waits_until && !bugs::is_planted(PlantedBug::LeasesForgotten) {
             let left = self.waits_until - now;
             let opinion = |_: &WantedLease| Opinion::Silent { left };
             verdicts(statement, opinion)
@@ -97,6 +100,12 @@ impl Table {
     ) -> Option<(NodeId, u64, Duration)> {
         let grant = self.grants.get(service).filter(|grant| now < grant.until);
         grant.map(|grant| (grant.holder, grant.number, grant.until))
+    }
+
+    /// The holders of all valid leases. `None`: there may be leases that this voter does not know.
+    pub(super) fn holders(&self, now: Duration) -> Option<BTreeSet<NodeId>> {
+        let valid = self.grants.values().filter(|grant| now < grant.until);
+        (now >= self.waits_until).then(|| valid.map(|grant| grant.holder).collect())
     }
 
     fn has_heard_later(&self, from: NodeId, at: Moment) -> bool {

@@ -1,7 +1,7 @@
 //! Whole clusters of voters and holders: leases move in time, and no two machines ever run the same singleton.
 
 #[cfg(feature = "bugs")]
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use super::*;
 use world::World;
@@ -152,13 +152,13 @@ fn after_a_quick_change() -> Option<String> {
 #[cfg(feature = "bugs")]
 fn known_bugs_are_found() {
     let found = |bug, scene: fn() -> Option<String>| {
-        bugs::inject(Some(bug));
+        bugs::plant(Some(bug));
         let broken = scene();
-        bugs::inject(None);
+        bugs::plant(None);
         broken.is_some()
     };
-    assert!(found(Bug::LeasesForgotten, after_two_voters_forgot));
-    assert!(found(Bug::VotersSettledAtOnce, after_a_quick_change));
+    assert!(found(PlantedBug::LeasesForgotten, after_two_voters_forgot));
+    assert!(found(PlantedBug::VotersSettledAtOnce, after_a_quick_change));
 }
 
 #[test]

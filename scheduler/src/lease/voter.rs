@@ -2,7 +2,7 @@
 //!
 //! It never gives two nodes a lease for the same service at the same time. That is all that safety needs from it.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use shoal_membership::{NodeId, numbered};
 
@@ -94,6 +94,21 @@ impl Voter {
     #[must_use]
     pub fn holder_of(&self, service: &ServiceId, now: Duration) -> Option<(NodeId, u64, Duration)> {
         self.table.holder_of(service, now)
+    }
+
+    /// The nodes that have its vote for a lease. `None`: it may have forgotten some.
+    pub(crate) fn holders(&self, now: Duration) -> Option<BTreeSet<NodeId>> {
+        self.table.holders(now)
+    }
+
+    /// The young set on its disk, as one that votes alone. `None` unless this was the only voter before that set, and has no
+    /// lease left for which the set would have to wait.
+    #[must_use]
+    pub fn settled_early(&self, now: Duration) -> Option<Voters> {
+        let young = self.kept.voters.as_ref()?;
+        let was_alone = young.before.as_ref()?.members == [self.id()];
+        (was_alone && self.holders(now)?.is_empty())
+            .then(|| young.voting_alone(self.kept.highest()))
     }
 
     /// What the next run of the agent needs to continue this one. If this run answers another question, the new state

@@ -162,6 +162,22 @@ impl Voters {
             && before.is_none_or(|before| is_majority(&before.members, &is_for))
     }
 
+    /// Whether these votes renew a lease of `holder`. Of two voters, its own vote is enough, because a new lease needs both.
+    pub(crate) fn may_renew(&self, holder: NodeId, is_for: impl Fn(&VoterId) -> bool) -> bool {
+        let is_enough = |members: &[VoterId]| {
+            is_majority(members, &is_for)
+                || (members.len() == 2
+                    && members
+                        .iter()
+                        .any(|voter| voter.node == holder && is_for(voter)))
+        };
+        is_enough(&self.members)
+            && self
+                .before
+                .as_ref()
+                .is_none_or(|before| is_enough(&before.members))
+    }
+
     /// Whether a majority of the set before this one is among those for which `is_for` is true.
     pub(super) fn has_majority_before(&self, is_for: impl Fn(&VoterId) -> bool) -> bool {
         let before = self.before.as_ref();

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use shoal_membership::NodeId;
+
 use super::{
     messages::Opinion,
     voters::{VoterId, Voters},
@@ -54,16 +56,17 @@ impl Lease {
     }
 
     /// Works out whether this node has the lease, and until when: as long as enough voters grant it.
-    pub(super) fn judge(&mut self, voters: &Voters, now: Duration) {
+    pub(super) fn judge(&mut self, me: NodeId, voters: &Voters, now: Duration) {
         let votes = &self.votes;
         let ends = votes.values().filter_map(Vote::until);
         let lasts = |end: Duration| {
             let until = |voter: &VoterId| votes.get(voter).and_then(Vote::until);
-            voters.has_majority(|voter| until(voter) >= Some(end))
+            let is_for = |voter: &VoterId| until(voter) >= Some(end);
+            voters.has_majority(is_for) || (self.is_valid(now) && voters.may_renew(me, is_for))
         };
         let until = ends.filter(|end| lasts(*end)).max();
         let may_grant = |voter: &VoterId| !votes.get(voter).is_some_and(Vote::is_for_another);
-        let is_lost = voters.votes_alone() && !voters.has_majority(may_grant);
+        let is_lost = voters.votes_alone() && !voters.may_renew(me, may_grant);
         if let Some(until) = until.filter(|until| now < *until) {
             self.is_held = true;
             self.until = until.max(self.until);

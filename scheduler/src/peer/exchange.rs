@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     gossip::{
-        Answer, Appeal, Differences, Question, RemovalProof, Rumour, Trade, ZoneQuestion,
-        answer_trade, find_differences, open_message, seal_message,
+        Answer, Appeal, Differences, Query, RemovalProof, Rumour, Trade, answer_trade,
+        find_differences, open_message, seal_message,
     },
     registry::{SignedBytes, kind},
 };
@@ -28,8 +28,14 @@ impl Peer {
     /// Answers a question of another peer.
     pub(super) fn question(&mut self, from: NodeId, ticket: Ticket, bytes: &[u8]) {
         self.out.rumours.source = Some(from);
-        let answer = match open_message::<Question>(bytes) {
-            Ok(question) => self.answer_to(from, ticket, question, bytes),
+        let answer = match open_message::<Query>(bytes) {
+            Ok(question) => {
+                self.known
+                    .nodes
+                    .membership
+                    .heard_from(from, self.known.clock.now);
+                self.answer_to(from, ticket, question)
+            }
             Err(error) => {
                 tracing::debug!(%from, %error, "a peer's question can't be read: telling the peer");
                 Some(Answer::NotUnderstood)
@@ -46,19 +52,9 @@ impl Peer {
     }
 
     /// The answer. `None` if it has to wait for the disk.
-    fn answer_to(
-        &mut self,
-        from: NodeId,
-        ticket: Ticket,
-        question: Question,
-        bytes: &[u8],
-    ) -> Option<Answer> {
-        self.known
-            .nodes
-            .membership
-            .heard_from(from, self.known.clock.now);
+    fn answer_to(&mut self, from: NodeId, ticket: Ticket, question: Query) -> Option<Answer> {
         match question {
-            Question::Compare {
+            Query::Compare {
                 desired,
                 observed,
                 members,
@@ -77,7 +73,7 @@ impl Peer {
                 }
                 Some(Answer::Differences(found))
             }
-            Question::Trade {
+            Query::Trade {
                 writes,
                 records,
                 members,
@@ -93,7 +89,7 @@ impl Peer {
                 let answer = answer_trade(registry, observed, &want_writes, &want_records, refused);
                 Some(answer)
             }
-            Question::Hold { writes } => {
+            Query::Hold { writes } => {
                 if self.out.disk.waiting() >= HOLDS_MAX {
                     return Some(Answer::Busy);
                 }
@@ -108,20 +104,31 @@ impl Peer {
                 self.out.disk.wait(ticket);
                 None
             }
-            Question::Lease(question) => {
+            Query::Lease(question) => {
                 let (known, out) = (&mut self.known, &mut self.out);
                 self.leases
                     .cluster
                     .question(known, out, from, ticket, question)
             }
 
-            Question::Unknown => {
-                if let Ok(ZoneQuestion::Lease { zone, question }) = open_message(bytes) {
-                    let (known, out) = (&mut self.known, &mut self.out);
-                    return self
-                        .leases
-                        .zone_question(known, out, from, ticket, (&zone, *question));
+            Query::ZoneLease { zone, question } => self.leases.zone_question(
+                &mut self.known,
+                &mut self.out,
+                from,
+                ticket,
+                (&zone, *question),
+            ),
+            Query::Relayed(envelope) if envelope.letter.to != self.me() => {
+                self.calls
+                    .pass_on(&self.known, &mut self.out, (from, ticket), envelope)
+            }
+            Query::Relayed(envelope) => {
+                match self.calls.detours.open(&self.known, ticket, *envelope) {
+                    Some((asker, question)) => self.answer_to(asker, ticket, question),
+                    None => Some(Answer::Busy),
                 }
+            }
+            Query::Unknown => {
                 tracing::debug!(%from, "a peer asked something that only newer versions know: telling the peer");
                 Some(Answer::NotUnderstood)
             }
@@ -151,6 +158,23 @@ impl Peer {
             return;
         };
         self.out.rumours.source = Some(call.peer);
+        let unwrapped;
+        let bytes = match (call.purpose, bytes) {
+            (Purpose::PassOn { ticket }, Some(bytes)) => {
+                return self.out.effects.push_back(Effect::Answer {
+                    ticket,
+                    bytes: bytes.to_vec(),
+                });
+            }
+            (Purpose::Lease | Purpose::ZoneLease, Some(bytes)) => {
+                unwrapped = self
+                    .calls
+                    .detours
+                    .arrived(&self.known, (call.peer, call.relay), bytes);
+                unwrapped.as_deref()
+            }
+            _ => bytes,
+        };
         let answer = bytes.and_then(|bytes| match open_message::<Answer>(bytes) {
             Ok(answer) => {
                 calls::note_answer_time(&mut self.known, &call);
@@ -186,6 +210,7 @@ impl Peer {
             Purpose::Trade => self.traded(call.peer, answer),
             Purpose::Members => self.members_compared(call.peer, answer),
             Purpose::TellMembers => {}
+            Purpose::PassOn { ticket } => self.out.answer(ticket, &Answer::Busy),
         }
     }
 
@@ -263,7 +288,7 @@ impl Peer {
             theirs: differences.desired,
         };
         self.sync.wanted.insert(peer, wanted);
-        let question = Question::Trade {
+        let question = Query::Trade {
             writes,
             records,
             members,
@@ -288,7 +313,7 @@ impl Peer {
         if members.is_empty() {
             return;
         }
-        let question = Question::Trade {
+        let question = Query::Trade {
             writes: Vec::new(),
             records: Vec::new(),
             members,

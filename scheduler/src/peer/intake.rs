@@ -4,10 +4,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use shoal_membership::NodeId;
 
-use super::members::distant;
 use super::{
     Effect, Peer, Ticket,
-    members::{evicting::key_of, introducing, returning, swim},
+    members::{distant, evicting::key_of, introducing, returning, swim},
     outbox::disk::InFlight,
     replication::{
         endorsing,
@@ -56,6 +55,7 @@ impl Peer {
         );
         self.out.disk.put_changed(received.changed.iter().cloned());
         self.registry_changed(&received.changed);
+        introducing::correct_facts(&self.known, &mut self.out, &received.changed);
         self.take_purges_of_this_state(&received.given);
         Taken {
             is_whole: received.refused_count == received.purged,
@@ -184,7 +184,12 @@ impl Peer {
                 return;
             }
             if record.node == self.known.me() && !self.known.nodes.is_own_memory(&record) {
-                restored::hear_own_report(&mut self.known.nodes, &self.known.clock, &record);
+                if restored::is_from_lost_run(&self.known.nodes, &record) {
+                    restored::hear_own_report(&mut self.known.nodes, &self.known.clock, &record);
+                } else {
+                    // This run has nothing to say on the topic. Without the record, its digest would differ from all others for ever.
+                    self.known.nodes.observed.apply(record);
+                }
                 continue;
             }
             if self
@@ -398,11 +403,14 @@ impl Peer {
     }
 }
 
-/// Whether a record has news. A record of this node has news only if it comes from an earlier run: if the disk lacks
-/// that run (see `replication/restored.rs`), or if the record has the slots that this node confirmed in that run.
+/// Whether a record has news. A record of this node has news only if it comes from an earlier run.
 fn is_record_news(desired: &Desired, nodes: &Nodes, record: &Record) -> bool {
     if record.node == desired.me() {
-        return restored::is_from_lost_run(nodes, record) || nodes.is_own_memory(record);
+        let is_left_over = record.incarnation < nodes.membership.me().incarnation
+            && nodes.observed.is_news(record);
+        return is_left_over
+            || restored::is_from_lost_run(nodes, record)
+            || nodes.is_own_memory(record);
     }
     desired.catalog.roster().contains_key(&record.node) && nodes.observed.is_news(record)
 }

@@ -32,6 +32,7 @@ mod exchange;
 mod floating;
 mod input;
 mod intake;
+mod invariants;
 mod knowledge;
 mod leases;
 mod members;
@@ -73,7 +74,10 @@ use running::Running;
 use shoal_membership::{NodeId, Now};
 pub use snapshot::Snapshot;
 
-use crate::order::{Order, OrderError};
+use crate::order::{Command, Order, OrderError, WriteConcern};
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Image;
 
 /// If a peer gets no input for this long, its agent or its machine has probably stood still.
 const STANDSTILL: Duration = Duration::from_secs(3);
@@ -229,6 +233,20 @@ impl Peer {
             true => self.poll_unless_idle(),
             false => self.poll_all(),
         }
+        debug_assert_eq!(self.broken_invariant(), None);
+    }
+
+    /// Like [`Input::Order`], for any command. The next input carries it out, for example [`Input::Tick`].
+    pub fn submit(&mut self, ticket: Ticket, order: Command, concern: WriteConcern) {
+        self.known.life.idle_until = None;
+        self.out.request_write(
+            &self.known.desired,
+            WriteRequest::Order {
+                ticket,
+                order,
+                concern,
+            },
+        );
     }
 
     fn take(&mut self, input: Input) {
@@ -343,7 +361,11 @@ impl Peer {
             // `clear` moves the head of the ring buffer back to its first place, which is likely in the processor's cache.
             self.out.effects.clear();
         }
-        self.out.effects.pop_front()
+        let mut effect = self.out.effects.pop_front();
+        if let Some(Effect::Answer { ticket, bytes }) = &mut effect {
+            self.calls.detours.wrap(&self.known, *ticket, bytes);
+        }
+        effect
     }
 }
 
@@ -360,7 +382,7 @@ mod tests {
         samples::{at, knowledge, meet},
         *,
     };
-    use crate::gossip::Question;
+    use crate::gossip::Query;
 
     #[test]
     fn questions_for_which_there_is_no_room_are_given_up_before_the_input_ends() {
@@ -373,7 +395,7 @@ mod tests {
             ..started
         };
         let other = meet(&mut peer.known, 2);
-        let question = Question::Hold { writes: Vec::new() };
+        let question = Query::Hold { writes: Vec::new() };
         for _ in 0..CALLS_MAX {
             peer.calls
                 .ask(&peer.known, &mut peer.out, other, Purpose::Lease, &question);

@@ -2,7 +2,7 @@
 
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use super::{DRAIN_LIMIT, Decision, Elsewhere, LocalTask, SETTLED_AFTER, Situation, SlotKey};
@@ -77,7 +77,7 @@ fn yields(
     owner: &NodeId,
     decision: &mut Decision,
 ) -> Option<&'static str> {
-    if bugs::is(Bug::BreakBeforeMake) {
+    if bugs::is_planted(PlantedBug::BreakBeforeMake) {
         return Some("its owner is another node");
     }
     let slot = task.slot_key();

@@ -45,6 +45,9 @@ use crate::{
     timetable::Due,
 };
 
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Ledger;
+
 /// A slot of a service.
 pub type SlotKey = (ServiceId, Slot);
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{
     Action, Decision, Elsewhere, LocalTask, Outcome, Situation, SlotKey, Wanted, replacing,
@@ -125,7 +125,7 @@ fn start(
         // A task that was told to stop may still run for a while.
         is_held: spec.moves_stop_first()
             && others.iter().any(Elsewhere::may_run)
-            && !bugs::is(Bug::StartsBesideTheOld),
+            && !bugs::is_planted(PlantedBug::StartsBesideTheOld),
     });
 }
 

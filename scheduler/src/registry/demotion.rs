@@ -200,10 +200,17 @@ impl Registry {
     }
 
     /// Drops writes that promoted members refuse. Returns the entries that changed. For these keys this node now lacks
-    /// what the others hold, so it accepts older writes too, even those that a purge covers.
+    /// what the others hold, so it accepts older writes too, even those that a purge covers. Such purges go along: a node that took them
+    /// from this one would refuse the writes for ever, even if a manager endorses them.
     pub fn let_go(&mut self, refused: &[WriteId]) -> BTreeSet<Key> {
         let mut changed = BTreeSet::new();
-        for id in refused {
+        let purges = Vec::from_iter(
+            refused
+                .iter()
+                .filter_map(|id| self.held(id))
+                .flat_map(|signed| self.purges_over(&signed)),
+        );
+        for id in refused.iter().chain(&purges) {
             let Some(key) = self.key_of_digest(id.key).cloned() else {
                 continue;
             };

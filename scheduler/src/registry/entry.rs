@@ -5,7 +5,7 @@
 use std::{cmp::Ordering, collections::BTreeSet, sync::Arc};
 
 use crdts::{CmRDT, MVReg, VClock, mvreg::Op};
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{Actor, Key, Signed};
 
@@ -89,7 +89,8 @@ impl Entry {
         self.siblings().into_iter().max_by_key(|signed| {
             let write = &signed.write;
             (
-                write.payload.is_some() != bugs::is(Bug::RemovalBeatsConcurrentUpdate),
+                write.payload.is_some()
+                    != bugs::is_planted(PlantedBug::RemovalBeatsConcurrentUpdate),
                 write.stamp,
                 write.author,
                 signed.hash,

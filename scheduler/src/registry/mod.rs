@@ -52,11 +52,14 @@ pub use outdated::{Horizon, Theirs};
 pub use refused::Refused;
 use shoal_membership::{
     ClusterId, NodeId, SecretKey,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 pub use signed::{Actor, BadWrite, FORMAT, Signed, SignedBytes, WRITE_BYTES_MAX, Write, WriteId};
 pub use stamp::{HybridClock, Stamp};
 pub use trust::Trust;
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Rejected;
 
 /// The result of receiving a batch of writes.
 #[derive(Debug, Default)]
@@ -257,7 +260,7 @@ impl Registry {
 
     /// Starts a new generation of this author. The numbers of its writes start from 1 again.
     pub fn start_generation(&mut self, generation: u64) {
-        if !bugs::is(Bug::DotsReused) {
+        if !bugs::is_planted(PlantedBug::DotsReused) {
             self.author.generation = generation;
         }
         self.counter = 0;
@@ -323,7 +326,8 @@ impl Registry {
         let digest = key.digest();
         match self.entries.get(key) {
             Some(entry) if !entry.is_empty() => {
-                if bugs::is(Bug::DigestWithoutTombstones) && self.read(key).is_none() {
+                if bugs::is_planted(PlantedBug::DigestWithoutTombstones) && self.read(key).is_none()
+                {
                     return self.digests.remove(digest);
                 }
                 self.digests.set(digest, entry.leaf(key));

@@ -11,7 +11,7 @@
 //! everything in which the two nodes differed. In the second case, the node drops the writes that the purge covers and
 //! that the peer lacks. From then on it refuses such writes. No node needs to know that its own disk was restored. A
 //! single lying member could make others drop what they hold, so two members have to lack a write, unless only one
-//! other member is alive (`peer/replication/purging.rs`).
+//! other member is in reach (`peer/replication/purging.rs`).
 //!
 //! A false purge can keep nodes from accepting orders that they don't hold yet. So purges count as orders:
 //! a demoted node can't write them, and they are void once their author is removed.
@@ -23,7 +23,7 @@ use std::{
 
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use super::{Actor, Key, Received, Registry, Signed, WriteId, entry::leaf_of, kind};
@@ -72,6 +72,24 @@ impl Registry {
         let named = self.horizon.get(&signed.write.author);
         let mut named = named.into_iter().flat_map(BTreeMap::values);
         self.may_be_outdated(signed) && named.any(|last| signed.write.dot() <= *last)
+    }
+
+    /// The purges that name this write or a later one of its author.
+    pub(super) fn purges_over(&self, signed: &Signed) -> Vec<WriteId> {
+        let named = self
+            .horizon
+            .get(&signed.write.author)
+            .filter(|_| self.may_be_outdated(signed));
+        let covering = named
+            .into_iter()
+            .flatten()
+            .filter(|(by, last)| signed.write.dot() <= **last && !self.is_void(by));
+        let entries = covering
+            .filter_map(|(by, _)| self.entries.get(&Key::system(kind::PURGE, by.to_string())));
+        entries
+            .flat_map(|entry| entry.siblings())
+            .map(|purge| purge.id())
+            .collect()
     }
 
     /// Whether the purges of a node no longer count, because it was removed.
@@ -170,6 +188,8 @@ impl Registry {
     fn may_be_outdated(&self, signed: &Signed) -> bool {
         let (key, payload) = (&signed.write.key, &signed.write.payload);
         let is_kept = key.says_whom_to_trust() || key.kind == kind::PURGE || payload.is_none();
-        !is_kept && !self.is_beyond_purges(&signed.write) && !bugs::is(Bug::OldDiskBelieved)
+        !is_kept
+            && !self.is_beyond_purges(&signed.write)
+            && !bugs::is_planted(PlantedBug::OldDiskBelieved)
     }
 }

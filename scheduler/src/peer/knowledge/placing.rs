@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use super::Knowledge;
@@ -26,7 +26,7 @@ impl Knowledge {
         // An unreachable node keeps its slots. If most zones are on this side, it gets no new ones.
         let is_cut_off = self.nodes.uplinks.majority_since.is_some()
             && self.nodes.presence.unreachable_since(id).is_some();
-        if bugs::is(Bug::CapFromLiveAverage) {
+        if bugs::is_planted(PlantedBug::CapFromLiveAverage) {
             let own_load = self.live_slots_of(&self.me()).len();
             let weight = match *id == self.me() {
                 true => 1,

@@ -15,7 +15,7 @@ use crate::{
     placement::{self, Plan},
     reconcile::SlotKey,
     task::{ServiceId, Slot},
-    view::{OwnedEarlier, PendingSlot},
+    view::OwnedEarlier,
 };
 
 /// The current plan, and the request for the next one.
@@ -152,11 +152,17 @@ impl Placing {
     pub(crate) fn note_pending(
         &mut self,
         clock: &Clock,
-        pending: &[PendingSlot],
+        slots: impl Iterator<Item = SlotKey>,
     ) -> BTreeMap<(ServiceId, Slot), Duration> {
         let before = std::mem::take(&mut self.pending_since);
-        let slots = pending.iter().map(|one| (one.service, one.slot));
-        let since = |slot: &SlotKey| before.get(slot).copied().unwrap_or(clock.now.wall);
+        // The clock may have been set back.
+        let since = |slot: &SlotKey| {
+            before
+                .get(slot)
+                .copied()
+                .unwrap_or(clock.now.wall)
+                .min(clock.now.wall)
+        };
         let noted: BTreeMap<SlotKey, Duration> = slots.map(|slot| (slot, since(&slot))).collect();
         self.pending_since.clone_from(&noted);
         noted
@@ -178,7 +184,10 @@ pub(crate) fn kept_by_report(input: &placement::Input) -> BTreeSet<(ServiceId, S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::samples::{at, knowledge};
+    use crate::{
+        peer::samples::{at, knowledge},
+        view::PendingSlot,
+    };
 
     /// Seen by a user: a task that had waited for 4 s was shown as pending for as long as its last task had run.
     #[test]
@@ -194,7 +203,10 @@ mod tests {
             known.clock.now = at(wall, wall);
             known
                 .placing
-                .note_pending(&known.clock, pending)
+                .note_pending(
+                    &known.clock,
+                    pending.iter().map(|one| (one.service, one.slot)),
+                )
                 .get(&slot)
                 .copied()
         };

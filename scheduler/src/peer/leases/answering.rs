@@ -49,6 +49,7 @@ impl Leases {
             || !self.may_vote(&known.leased, &known.life)
             || !self.believes(&known.desired, &from, &question.voters)
             || !self.may_ask(&known.desired, &from, &question.request)
+            || self.defers_first_lease(known, from, &question.request)
         {
             return Some(gossip::Answer::Busy);
         }
@@ -178,6 +179,7 @@ impl Leases {
         match result {
             Ok(()) => {
                 self.voter.written(kept, now);
+                self.voting.look_now(now);
                 // The next run compares the leases with what is on the disk.
                 self.hand_over(out);
             }

@@ -28,25 +28,17 @@ impl Leases {
 
         for node in inquiry.to.iter().filter(|node| **node != me) {
             let question = inquiry.question.clone();
-            match self.scope.zone().map(str::to_owned) {
-                None => calls.ask(
-                    known,
-                    out,
-                    *node,
-                    Purpose::Lease,
-                    &gossip::Question::Lease(question),
-                ),
-                Some(zone) => calls.ask(
-                    known,
-                    out,
-                    *node,
+            let (purpose, query) = match self.scope.zone().map(str::to_owned) {
+                None => (Purpose::Lease, gossip::Query::Lease(question)),
+                Some(zone) => (
                     Purpose::ZoneLease,
-                    &gossip::ZoneQuestion::Lease {
+                    gossip::Query::ZoneLease {
                         zone,
                         question: Box::new(question),
                     },
                 ),
-            }
+            };
+            calls.ask_voter(known, out, *node, purpose, &query);
         }
         let is_full = self.waiting.len() >= WAITING_MAX;
         if !inquiry.to.contains(&me) || is_full || !self.may_vote(&known.leased, &known.life) {
@@ -69,15 +61,28 @@ impl Leases {
         from: NodeId,
         answer: Option<gossip::Answer>,
     ) {
-        let Some(gossip::Answer::Lease(answer)) = answer else {
+        let Some(gossip::Answer::Lease(mut answer)) = answer else {
             return;
         };
-        let is_believed = match &answer.reply {
-            Reply::Outdated(voters) => self.believes(&known.desired, &from, voters),
-            _ => true,
-        };
+        if let Reply::Outdated(voters) = &answer.reply
+            && !self.believes(&known.desired, &from, voters)
+        {
+            if self
+                .holder
+                .voters()
+                .is_none_or(|own| own.number != voters.number)
+            {
+                return;
+            }
+            // A demoted voter has heard that the young voters vote alone, and this node has forgotten it. So it knows them, and
+            // that is all that they need from it.
+            answer.reply = Reply::Confirmed {
+                number: voters.number,
+                highest: voters.floor,
+            };
+        }
         // Nobody may vote in the name of another node.
-        if answer.voter.node == from && is_believed {
+        if answer.voter.node == from {
             self.take_answer(known, &answer);
         }
     }

@@ -13,6 +13,7 @@ mod asking;
 mod chains;
 mod demoted;
 mod founding;
+mod pairs;
 mod scope;
 mod spreading;
 mod voting;
@@ -20,23 +21,22 @@ mod words;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use shoal_membership::NodeId;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-use super::{Knowledge, Memory, Outbox, Ticket, replication::calls::Calls};
-use crate::{
-    lease::{Change, Holder, Kept, Table, Voter, Voters},
-    peer::knowledge::{Clock, Leased},
-    task::ServiceId,
-};
 use answering::Asked;
 pub(super) use answering::WAITING_MAX;
 pub(super) use chains::Chains;
 use demoted::Departing;
 use scope::Scope;
+use shoal_membership::NodeId;
 use spreading::Spreading;
 use voting::Voting;
 pub(super) use words::voters_of_zone;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Knowledge, Memory, Outbox, Ticket, replication::calls::Calls};
+use crate::{
+    lease::{Change, Holder, Kept, Table, Voter, Voters},
+    task::ServiceId,
+};
 
 /// The minimum time until this node is woken again.
 const PACE: Duration = Duration::from_millis(10);
@@ -53,6 +53,8 @@ pub(crate) struct Leases {
     /// Questions that wait for the disk.
     waiting: Vec<Asked>,
     departing: Departing,
+    /// When the other one of two machines began to wait for the vote (since boot).
+    partner_asked_at: Option<Duration>,
     /// The disk may lack the latest voters.
     must_keep_voters: bool,
     /// After a failed write, this node tries again at this time (since boot).
@@ -96,6 +98,7 @@ impl Leases {
             writing: None,
             waiting: Vec::new(),
             departing: Departing::default(),
+            partner_asked_at: None,
             must_keep_voters: false,
             writes_again_at: Duration::ZERO,
             is_continued,
@@ -121,7 +124,7 @@ impl Leases {
         let now = known.clock.now.boot;
         self.start_epoch_if_ordered(known);
         self.keep_state(known, out);
-        self.follow_wishes(&known.leased, &known.clock);
+        self.follow_wishes(known);
         if std::mem::take(&mut known.leased.must_ask) {
             self.holder.hurry();
         }
@@ -155,8 +158,18 @@ impl Leases {
     }
 
     /// Asks for the leases that this node's tasks need, and gives the others back.
-    fn follow_wishes(&mut self, leased: &Leased, clock: &Clock) {
+    fn follow_wishes(&mut self, known: &Knowledge) {
+        let (leased, clock) = (&known.leased, &known.clock);
         let mut wanted = leased.wanted.clone();
+        if self.is_left_alone(known) {
+            for key in leased
+                .held
+                .keys()
+                .filter(|key| !leased.lapsing.contains(key))
+            {
+                wanted.entry(*key).or_default();
+            }
+        }
         wanted.retain(|key, _| self.scope.has(key));
         let (now, wanted) = (clock.now.boot, &wanted);
         if *wanted == self.wanted {
@@ -218,6 +231,8 @@ impl Leases {
             return;
         }
         *noted = latest.cloned();
+        self.partner_asked_at
+            .take_if(|_| latest.is_some_and(Voters::votes_alone));
         self.must_keep_voters = true;
         self.voting.voters_changed(known.clock.now.boot);
         match self.scope {

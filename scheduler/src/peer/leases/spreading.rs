@@ -86,7 +86,9 @@ impl Leases {
     /// Writes the latest voters to the registry if that is due.
     pub(super) fn spread_voters(&mut self, known: &Knowledge, out: &mut Outbox) {
         let now = known.clock.now.boot;
-        if self.spreading.due.is_none_or(|at| now < at) {
+        // A founder can't write before its own admission is stored. It must not pause then: nodes may join at once.
+        let is_founding = self.spreading.registered.is_none() && !known.life.knows_cluster;
+        if is_founding || self.spreading.due.is_none_or(|at| now < at) {
             return;
         }
         self.spreading.due = Some(now.saturating_add(AGAIN_AFTER));

@@ -8,8 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use shoal_membership::NodeId;
 
-use super::Leases;
-use super::scope::Scope;
+use super::{Leases, scope::Scope};
 use crate::{
     lease::{
         Candidate, Change, ChangeStep, Next, Reply, Standing, VoterAnswer, VoterId, Voters, choose,
@@ -24,10 +23,12 @@ use crate::{
 
 /// How often a voter looks which nodes should vote.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// The same for a single voter, for a while after the members have changed.
+const LOOK_EVERY_ALONE: Duration = Duration::from_millis(250);
 /// How long a node must be dead, slow or back before that counts. A restart of its machine is usually shorter.
 const STEADY_AFTER: Duration = Duration::from_secs(60);
-/// The least such time while a single node votes, as in a new cluster. If that node fails, singletons stop, so others
-/// should vote soon.
+/// The least such time for a new node, and while a single node votes and has granted leases. Without leases, others vote at
+/// once.
 const STEADY_AFTER_ALONE: Duration = Duration::from_secs(10);
 /// How long a voter must want the same change before it acts.
 const WISH_LASTS: Duration = Duration::from_secs(10);
@@ -44,6 +45,8 @@ struct Watched {
     since: Duration,
     /// The last finding that has lasted for long enough. Only this one counts.
     standing: Standing,
+    /// Whether no finding has counted yet.
+    is_new: bool,
 }
 
 /// This node's part in replacing voters. All times are times since boot.
@@ -56,6 +59,8 @@ pub(super) struct Voting {
     /// When this node has learned of the present voters.
     learned_at: Duration,
     leaves_since: Option<Duration>,
+    /// When the members or the voters have last changed.
+    changed_at: Duration,
     looks_at: Duration,
     /// When there is something to do. `None`: not before something changes.
     acts_at: Option<Duration>,
@@ -69,6 +74,7 @@ impl Voting {
             wish: None,
             learned_at: Duration::ZERO,
             leaves_since: None,
+            changed_at: Duration::ZERO,
             looks_at: Duration::ZERO,
             acts_at: None,
         }
@@ -79,8 +85,12 @@ impl Voting {
     }
 
     pub(super) fn voters_changed(&mut self, now: Duration) {
-        self.learned_at = now;
+        (self.learned_at, self.changed_at) = (now, now);
         self.wish = None;
+        self.look_now(now);
+    }
+
+    pub(super) fn look_now(&mut self, now: Duration) {
         (self.looks_at, self.acts_at) = (now, Some(now));
     }
 
@@ -91,18 +101,19 @@ impl Voting {
         }
     }
 
-    /// Updates how well a node can vote. A finding counts when it has lasted for `steady_after`.
+    /// Updates how well a node can vote. A finding counts when it has lasted for long enough.
     fn watch(
         &mut self,
         node: NodeId,
         found: Standing,
         is_voter: bool,
-        steady_after: Duration,
+        [if_new, otherwise]: [Duration; 2],
         now: Duration,
     ) -> Standing {
         let first = Watched {
             found,
             since: now,
+            is_new: !is_voter,
             // This node may have just started, so the others need not be new.
             standing: match is_voter {
                 true => Standing::Good,
@@ -113,8 +124,12 @@ impl Voting {
         if watched.found != found {
             (watched.found, watched.since) = (found, now);
         }
-        if now >= watched.since.saturating_add(steady_after) {
-            watched.standing = found;
+        if now
+            >= watched
+                .since
+                .saturating_add(if watched.is_new { if_new } else { otherwise })
+        {
+            (watched.standing, watched.is_new) = (found, false);
         }
         watched.standing
     }
@@ -138,18 +153,32 @@ impl Leases {
         let Some(voters) = self.holder.voters().cloned() else {
             return;
         };
+        let settled = self
+            .voter
+            .settled_early(now)
+            .filter(|settled| settled.is_newer_than(&voters));
+        if let Some(settled) = settled.filter(|_| self.may_vote(&known.leased, &known.life)) {
+            return self.announce(known, &settled);
+        }
+        let is_alone = voters.members.len() == 1;
+        let pace = if is_alone && now < self.voting.changed_at + STEADY_AFTER_ALONE * 2 {
+            LOOK_EVERY_ALONE
+        } else {
+            LOOK_EVERY
+        };
         let turn = turn_of(known, &self.scope, &voters);
         if turn.is_some() {
-            self.voting.acts_at = Some(now.saturating_add(LOOK_EVERY));
+            self.voting.acts_at = Some(now.saturating_add(pace));
         }
         let turn = turn.filter(|_| self.may_vote(&known.leased, &known.life));
         if turn.is_some() && now >= self.voting.looks_at {
-            self.voting.looks_at = now.saturating_add(LOOK_EVERY);
+            self.voting.looks_at = now.saturating_add(pace);
             self.look(known, &voters);
         }
         let is_turn = |since: Duration| turn.is_some_and(|turn| now >= since.saturating_add(turn));
         let lasts = match known.life.is_leaving() {
             true => Duration::ZERO,
+            false if is_alone => LOOK_EVERY_ALONE * u32::from(self.partner(known).is_none()),
             false => WISH_LASTS,
         };
         let wish = self.voting.wish.as_ref();
@@ -178,18 +207,7 @@ impl Leases {
         while let Some(step) = self.voting.change.poll(voters, next, now) {
             match step {
                 ChangeStep::Ask(inquiry) => self.ask(known, out, calls, inquiry),
-                ChangeStep::Chosen(chosen) => {
-                    let names = self.names_of(&known.desired, &chosen);
-                    match chosen.votes_alone() {
-                        true => tracing::info!(%names, "the new voters for leases now vote alone"),
-                        false => {
-                            tracing::info!(%names, "the voters for leases have chosen new voters")
-                        }
-                    }
-                    self.learn(known, &chosen);
-                    self.spread_now(&known.clock);
-                    return;
-                }
+                ChangeStep::Chosen(chosen) => return self.announce(known, &chosen),
             }
         }
         // Voters that can't reach each other would ask each second, for ever.
@@ -201,6 +219,16 @@ impl Leases {
         self.voting.acts_at = due.min();
     }
 
+    fn announce(&mut self, known: &mut Knowledge, chosen: &Voters) {
+        let names = self.names_of(&known.desired, chosen);
+        match chosen.votes_alone() {
+            true => tracing::info!(%names, "the new voters for leases now vote alone"),
+            false => tracing::info!(%names, "the voters for leases have chosen new voters"),
+        }
+        self.learn(known, chosen);
+        self.spread_now(&known.clock);
+    }
+
     /// Decides which nodes should vote.
     fn look(&mut self, known: &Knowledge, voters: &Voters) {
         let now = known.clock.now.boot;
@@ -208,14 +236,24 @@ impl Leases {
         apart.retain(|_, others| others.iter().any(|other| !known.desired.is_distant(other)));
         // Without their only voter, the others could neither grant leases nor choose a new voter.
         let must_hurry =
-            voters.members.len() == 1 && known.life.is_leaving() && has_singletons(&known.desired);
+            voters.members.len() <= 2 && known.life.is_leaving() && has_singletons(&known.desired);
+        // A node that has just booted grants nothing for the length of a lease.
+        let after_boot = voters.length.clamp(STEADY_AFTER_ALONE, STEADY_AFTER);
+        let nodes = self.scope.candidates(&known.desired);
         let steady_after = match voters.members.len() {
-            // A node that has just booted grants nothing for the length of a lease.
-            1 => voters.length.clamp(STEADY_AFTER_ALONE, STEADY_AFTER),
-            _ => STEADY_AFTER,
+            1 if nodes.len() > 2
+                && self
+                    .voter
+                    .holders(now)
+                    .is_some_and(|holders| holders.is_empty()) =>
+            {
+                [Duration::ZERO, after_boot]
+            }
+            1 | 2 => [after_boot; 2],
+            _ => [after_boot, STEADY_AFTER],
         };
         let mut candidates = Vec::new();
-        for node in &self.scope.candidates(&known.desired) {
+        for node in &nodes {
             let present = voters.members.iter().find(|voter| voter.node == *node);
             let Some(voter) = self.scope.voter_id(known, node).or(present.copied()) else {
                 continue;
@@ -238,13 +276,23 @@ impl Leases {
             };
             candidates.push(Candidate { voter, standing });
         }
-        let members = choose(&voters.members, &candidates);
+        let of_pair = self.voters_of_pair(known, voters);
+        let members = of_pair
+            .clone()
+            .unwrap_or_else(|| choose(&voters.members, &candidates));
         let is_here = |voter: &&VoterId| {
             let mut here = candidates.iter();
             here.any(|one| one.voter == **voter && one.standing != Standing::Gone)
         };
         // Voters that have just started grant nothing at first. If most voters were like that, singletons would stop.
-        let is_ready = members.iter().filter(is_here).count() * 2 > members.len();
+        let is_ready =
+            of_pair.is_some() || members.iter().filter(is_here).count() * 2 > members.len();
+        // A change needs both of two voters, and would stop a node that needs only its own vote.
+        let is_stuck = voters.members.len() == 2
+            && members.len() == 1
+            && nodes.len() == 2
+            && !must_hurry
+            && self.partner(known).is_none();
         let is_news = voters.votes_alone() && members != voters.members;
         let next = Next {
             members,
@@ -254,7 +302,7 @@ impl Leases {
             Some((wish, since)) if *wish == next => *since,
             _ => now,
         };
-        self.voting.wish = (is_ready && is_news).then_some((next, since));
+        self.voting.wish = (is_ready && is_news && !is_stuck).then_some((next, since));
     }
 
     /// Starts a new epoch with this node as the only voter, if a user has ordered that.
@@ -275,7 +323,8 @@ impl Leases {
 
     /// Handles a change of the members or of their roles.
     pub(crate) fn members_changed(&mut self, clock: &Clock) {
-        self.voting.acts_at = Some(clock.now.boot);
+        self.voting.changed_at = clock.now.boot;
+        self.voting.look_now(clock.now.boot);
     }
 
     fn note_leaving(&mut self, life: &Life, clock: &Clock) {
@@ -314,6 +363,16 @@ fn has_singletons(desired: &Desired) -> bool {
 /// How long this node waits before it acts, so that usually only one node does. `None`: it leaves this to the voters.
 fn turn_of(known: &Knowledge, scope: &Scope, voters: &Voters) -> Option<Duration> {
     let me = known.me();
+    // Only this node knows when its leases have ended, or that it is leaving.
+    let before = voters
+        .before
+        .as_ref()
+        .map_or(&voters.members, |before| &before.members);
+    let is_needed = before.len() == 1 || (before.len() == 2 && known.life.is_leaving());
+    if is_needed && before.iter().any(|voter| voter.node == me) && scope.trusts(&known.desired, &me)
+    {
+        return Some(Duration::ZERO);
+    }
     let may_act = |node: &NodeId| {
         let is_here = *node == me || known.is_eligible(node);
         is_here && scope.trusts(&known.desired, node)
@@ -388,14 +447,14 @@ mod tests {
 
     #[test]
     fn new_nodes_vote_sooner_if_only_one_node_votes_now() {
-        assert_eq!(seconds_until_all_should_vote(1, 9), 10);
-        assert_eq!(seconds_until_all_should_vote(3, 9), 60);
+        assert_eq!(seconds_until_all_should_vote(1, 9), 0);
+        assert_eq!(seconds_until_all_should_vote(3, 9), 10);
     }
 
     /// If most voters granted nothing at first, singletons would stop.
     #[test]
     fn a_longer_lease_delays_new_voters_for_a_minute_at_most() {
-        assert_eq!(seconds_until_all_should_vote(1, 30), 30);
-        assert_eq!(seconds_until_all_should_vote(1, 300), 60);
+        assert_eq!(seconds_until_all_should_vote(3, 30), 30);
+        assert_eq!(seconds_until_all_should_vote(3, 300), 60);
     }
 }

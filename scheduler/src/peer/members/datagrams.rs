@@ -29,8 +29,11 @@ pub(crate) fn receive(
     };
     relaying::heard_directly(known, from);
     let (signal, is_distant) = (Signal::of(packet), known.desired.is_distant(&from));
-    // Of the two ends of a link, only one starts syncs.
-    match is_distant && !matches!(signal, Some(Signal::Pong)) {
+    // Of the two ends of a link, usually only one starts syncs.
+    match is_distant
+        && !matches!(signal, Some(Signal::Pong))
+        && !sync.is_stuck(known, from, heartbeat)
+    {
         true => known.desired.heard.insert(from, heartbeat),
         false => sync.heard_roots(known, out, from, heartbeat),
     }

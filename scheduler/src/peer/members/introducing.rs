@@ -1,19 +1,18 @@
 //! What each node tells the others about itself: its facts, its first labels and its addresses. The founder also tells
 //! its own admission.
 
-use std::net::SocketAddr;
+use std::{collections::BTreeSet, net::SocketAddr};
 
 use crate::{
     payload::json,
     peer::{
         Config, Outbox,
-        knowledge::{Clock, Desired, Nodes},
+        knowledge::{Clock, Desired, Knowledge, Nodes},
     },
     registry::{Admission, Key, kind},
-    spec::NodeSpec,
+    spec::{NodeSpec, zone},
     view::NodeFacts,
 };
-use crate::{peer::knowledge::Knowledge, spec::zone};
 
 /// Writes this node's facts and labels to the registry, unless they are there already. A founder also writes its
 /// own admission.
@@ -55,6 +54,19 @@ fn tell_facts(desired: &Desired, config: &Config, out: &mut Outbox) {
         Key::system(kind::FACTS, desired.me().to_string()),
         facts,
     );
+}
+
+/// Writes the facts again if another node has sent those of an earlier run, which this node's disk had lost.
+pub(crate) fn correct_facts(known: &Knowledge, out: &mut Outbox, changed: &BTreeSet<Key>) {
+    // Two machines with one key would correct each other for ever.
+    if out.corrections_left > 0
+        && changed
+            .iter()
+            .any(|key| key.kind == kind::FACTS && key.name == known.me().to_string())
+    {
+        out.corrections_left -= 1;
+        tell_facts(&known.desired, &known.config, out);
+    }
 }
 
 pub(crate) fn facts_changed(

@@ -9,7 +9,7 @@ use std::{
 use shoal_membership::NodeId;
 
 use crate::{
-    gossip::{Answer, Question},
+    gossip::{Answer, Query},
     order::{Receipt, WriteConcern},
     peer::{
         JoinDenied, Knowledge, Outbox, Ticket,
@@ -133,7 +133,7 @@ impl Waiting {
         for node in candidates.into_iter().take(needed) {
             write.asked.insert(node);
             write.outstanding += 1;
-            let question = Question::Hold {
+            let question = Query::Hold {
                 writes: write.signed.clone(),
             };
             calls.ask(known, out, node, Purpose::Hold { write: ticket }, &question);

@@ -5,7 +5,7 @@
 
 use super::{draft_order, person_and_order, signing};
 use crate::{
-    order::{Order, OrderError},
+    order::{Command, Order, OrderError},
     peer::{Knowledge, Outbox},
 };
 
@@ -30,11 +30,11 @@ pub(in crate::peer) fn run(
 
 /// Carries out an order in memory only. Returns its warnings.
 fn apply(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<Vec<String>, OrderError> {
-    let (by, order) = person_and_order(order);
+    let (by, order) = person_and_order(order.into());
     let order = match order {
-        Order::UpdateService {
+        Command::Order(Order::UpdateService {
             service, spec_json, ..
-        } => {
+        }) => {
             // The version protects the changes of other users. Here, there are none.
             let current = known.desired.catalog.services().get(&service);
             Order::UpdateService {
@@ -43,11 +43,13 @@ fn apply(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<Vec<St
                 spec_json,
             }
         }
-        Order::CreateService { .. }
-        | Order::RemoveService { .. }
-        | Order::MoveVolume { .. }
-        | Order::CreateNetwork { .. }
-        | Order::CreateFile(_) => order,
+        Command::Order(
+            order @ (Order::CreateService { .. }
+            | Order::RemoveService { .. }
+            | Order::MoveVolume { .. }
+            | Order::CreateNetwork { .. }
+            | Order::CreateFile(_)),
+        ) => order,
         _ => {
             return Err(OrderError::Unsupported(
                 "only orders about services, and those that create networks, secrets or configs, can be checked \

@@ -31,11 +31,13 @@ pub(super) mod volume;
 mod voters;
 mod zone;
 
-use super::knowledge::desired::zones;
-use super::replication::restored;
+use draft::Draft;
+use volume::{copies, moving};
+
+use super::{knowledge::desired::zones, replication::restored};
 use crate::{
     access::GrantId,
-    order::{Drafted, Order, OrderError, WriteConcern},
+    order::{Command, Drafted, Order, OrderError, WriteConcern},
     peer::{
         JoinDenied, Knowledge, Outbox, Ticket,
         members::tokens::Tokens,
@@ -43,8 +45,6 @@ use crate::{
     },
     registry::{Key, WRITE_BYTES_MAX},
 };
-use draft::Draft;
-use volume::{copies, moving};
 
 /// The maximum size of a write without its payload, in bytes: key, clock and signature.
 const OVERHEAD_BYTES: usize = 64 * 1024;
@@ -86,7 +86,7 @@ impl Outbox {
                 self.write_draft(known, ticket, concern, drafted);
             }
             WriteRequest::Token(token) => {
-                let drafted = self.prepare_order(known, token::order_of(&token));
+                let drafted = self.prepare_order(known, token::order_of(&token).into());
                 self.write_draft(known, token.ticket, token.concern, drafted);
             }
             WriteRequest::Join {
@@ -125,13 +125,14 @@ impl Outbox {
     fn prepare_order(
         &mut self,
         known: &mut Knowledge,
-        order: Order,
+        command: Command,
     ) -> Result<Drafted, OrderError> {
-        let (by, order) = match order {
-            Order::Signed(drafted, signature) => {
+        let (by, order) = match command {
+            Command::Order(Order::Signed(drafted, signature)) => {
                 return signing::signed(&known.desired, *drafted, &signature);
             }
-            order => person_and_order(order),
+            Command::Order(order) => person_and_order(order.into()),
+            command => person_and_order(command),
         };
         let draft = draft_order(known, self, by, order)?;
         restored::choose_generation(&mut known.desired, &mut known.leased, self);
@@ -189,9 +190,9 @@ impl Outbox {
 }
 
 /// Splits an order into the grant of its person, if it has one, and the order itself.
-fn person_and_order(order: Order) -> (Option<GrantId>, Order) {
+fn person_and_order(order: Command) -> (Option<GrantId>, Command) {
     match order {
-        Order::By(grant, order) => (Some(grant), *order),
+        Command::By(grant, order) => (Some(grant), *order),
         order => (None, order),
     }
 }
@@ -200,10 +201,23 @@ fn draft_order(
     known: &mut Knowledge,
     out: &mut Outbox,
     by: Option<GrantId>,
-    order: Order,
+    order: impl Into<Command>,
 ) -> Result<Draft, OrderError> {
-    signing::check_order(&known.desired, by, &order)?;
-    let draft = draft_of_kind(known, out, by, order);
+    let draft = match order.into() {
+        Command::Order(order) => {
+            signing::check_order(&known.desired, by, &order)?;
+            draft_of_kind(known, out, by, order)
+        }
+        Command::AddZoneToken { id, record, zone } => {
+            signing::check_order(
+                &known.desired,
+                by,
+                &Order::AddToken(id.clone(), record.clone()),
+            )?;
+            zone::draft_token(known, &id, record, &zone)
+        }
+        Command::By(..) => Err(second_person()),
+    };
     let draft = draft.map_err(|error| signing::hide_foreign_names(&known.desired, by, error))?;
     check_size(&draft)?;
     let writes = draft
@@ -276,19 +290,18 @@ fn draft_of_kind(
         Order::CreateToken { .. } => Err(OrderError::Unsupported(
             "only the agent can create a token's key".into(),
         )),
-        Order::AddToken(id, record) => match id.split_once(crate::order::BEFORE_ZONE) {
-            Some((id, name)) => zone::draft_token(known, id, record, name),
-            None => token::draft_token(&known.desired, &known.clock, id, record),
-        },
+        Order::AddToken(id, record) => token::draft_token(&known.desired, &known.clock, id, record),
         Order::AddPerson(grant) => people::draft_grant(known, by, *grant),
         Order::RemovePerson(name) => people::draft_removal(known, by, &name),
         Order::SetQuota(name, quota) => people::draft_quota(&known.desired, &name, quota),
         Order::SetLock(true) => people::draft_lock(known, by),
         Order::SetLock(false) => people::draft_unlock(known, by),
-        Order::By(..) | Order::Signed(..) => Err(OrderError::Unsupported(
-            "an order has only one person".into(),
-        )),
+        Order::By(..) | Order::Signed(..) => Err(second_person()),
     }
+}
+
+fn second_person() -> OrderError {
+    OrderError::Unsupported("an order has only one person".into())
 }
 
 /// Refuses a draft if one of its payloads is too large for an entry of the registry.

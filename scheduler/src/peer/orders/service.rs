@@ -103,6 +103,9 @@ fn create(
     add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     draft.warnings.extend(known.no_zone_warning(&spec));
+    draft
+        .warnings
+        .extend(voters::few_voters_warning(known, &spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }
@@ -181,6 +184,9 @@ pub(super) fn draft_update(
     add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     draft.warnings.extend(known.no_zone_warning(&spec));
+    draft
+        .warnings
+        .extend(voters::few_voters_warning(known, &spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }

@@ -12,6 +12,7 @@ use crate::{
         Knowledge,
         knowledge::{Desired, Leased, leased::VotersOrder},
     },
+    placement,
     spec::ServiceSpec,
 };
 
@@ -102,6 +103,23 @@ pub(super) fn check_singleton(
         Some(_) => Ok(()),
         None => Err(OrderError::Unsupported(NO_VOTERS.to_owned())),
     }
+}
+
+/// A warning if a service may run on a worker, whose lease would end with a single manager.
+pub(super) fn few_voters_warning(known: &Knowledge, spec: &ServiceSpec) -> Option<String> {
+    if !spec.needs_lease() || spec.is_per_zone() || known.desired.promoted().count() > 2 {
+        return None;
+    }
+    let (_, worker) = known.placing.input.nodes.iter().find(|(id, node)| {
+        node.is_demoted
+            && spec.first_home().is_none_or(|home| home == **id)
+            && placement::may_run(spec, **id, node)
+    })?;
+    Some(format!(
+        "workers don't vote, so on {}, service {} may stop while a manager is down. To prevent that, promote machines until \
+         there are three managers or no workers, or add the constraint node.role==manager",
+        worker.hostname, spec.name
+    ))
 }
 
 /// A warning if the voters that remain without this node are too few.

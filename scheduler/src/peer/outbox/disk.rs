@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{
     Outbox,
@@ -56,6 +56,15 @@ impl Disk {
                 .in_flight
                 .as_ref()
                 .is_none_or(|flight| flight.own.is_none())
+    }
+
+    /// Whether a finding about this entry with another payload is on its way to the disk.
+    pub(super) fn writes_other_finding(&self, about: &Key, wanted: Option<&[u8]>) -> bool {
+        let mut own = self
+            .own
+            .iter()
+            .chain(self.in_flight.iter().flat_map(|flight| &flight.own));
+        own.any(|own| matches!(&own.origin, Origin::Machine { key, payload } if key == about && payload.as_deref() != wanted))
     }
 
     pub(crate) fn put_own(&mut self, own: OwnWrites) {
@@ -118,7 +127,7 @@ impl Outbox {
             waiting,
         });
         self.effects.push_back(Effect::Persist { ticket, batch });
-        if bugs::is(Bug::AckBeforeFsync)
+        if bugs::is_planted(PlantedBug::AckBeforeFsync)
             && let Some(flight) = &mut self.disk.in_flight
         {
             let early = InFlight {
@@ -223,7 +232,7 @@ impl Outbox {
                 desired.registry.author().generation,
                 desired.registry.counter(),
             ),
-            incarnation: match bugs::is(Bug::IncarnationNotPersisted) {
+            incarnation: match bugs::is_planted(PlantedBug::IncarnationNotPersisted) {
                 true => 0,
                 false => self.incarnation_reserved,
             },

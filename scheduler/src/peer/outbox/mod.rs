@@ -15,22 +15,21 @@ pub(super) mod write_requests;
 
 use std::collections::VecDeque;
 
-use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
-use shoal_membership::NodeId;
-
-use super::knowledge::Knowledge;
-use crate::gossip::seal_datagram;
-use crate::{
-    gossip::{Answer, seal_message},
-    order::{OrderError, Receipt},
-    peer::{Effect, JoinDenied, Ticket, Welcome},
-};
 use disk::Disk;
 use forwarding::Forwarding;
 use publishing::Publisher;
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
 use rumours::Rumours;
+use shoal_membership::NodeId;
 use write_requests::Orders;
+
+use super::knowledge::Knowledge;
+use crate::{
+    gossip::{Answer, seal_datagram, seal_message},
+    order::{OrderError, Receipt},
+    peer::{Effect, JoinDenied, Ticket, Welcome},
+};
 
 /// Collects the effects, writes and news of all parts.
 pub(crate) struct Outbox {
@@ -52,6 +51,8 @@ pub(crate) struct Outbox {
     pub(crate) votes: votes::Votes,
     /// The highest incarnation that is reserved on the disk.
     pub(crate) incarnation_reserved: u64,
+    /// How often this run may still replace facts of an earlier run.
+    pub(crate) corrections_left: u8,
 }
 
 impl Outbox {
@@ -67,6 +68,7 @@ impl Outbox {
             disk: Disk::default(),
             votes: votes::Votes::default(),
             incarnation_reserved: 0,
+            corrections_left: 3,
         }
     }
 

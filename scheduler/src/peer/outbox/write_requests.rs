@@ -8,7 +8,7 @@ use shoal_membership::{NodeId, PublicKey, Signature};
 
 use super::Outbox;
 use crate::{
-    order::{Order, OrderError, WriteConcern},
+    order::{Command, OrderError, WriteConcern},
     payload::Restore,
     peer::{
         Input, JoinDenied, Ticket,
@@ -47,7 +47,7 @@ pub(crate) enum Origin {
 pub(crate) enum WriteRequest {
     Order {
         ticket: Ticket,
-        order: Order,
+        order: Command,
         concern: WriteConcern,
     },
     Token(TokenRequest),
@@ -94,7 +94,7 @@ impl WriteRequest {
                 concern,
             } => Some(Self::Order {
                 ticket,
-                order,
+                order: order.into(),
                 concern,
             }),
             Input::Token {
@@ -211,7 +211,7 @@ impl Outbox {
         match queued {
             // The newer payload replaces the one in the queue.
             Some(queued) => *queued = payload,
-            None if held != payload => {
+            None if held != payload || self.disk.writes_other_finding(&key, payload.as_deref()) => {
                 self.request_write(desired, WriteRequest::Machine { key, payload })
             }
             None => {}
@@ -267,7 +267,10 @@ impl Outbox {
             }
             Origin::Join { ticket } => self.answer_join(ticket, Err(JoinDenied::Busy)),
             Origin::Machine { key, payload } => {
-                self.request_write(desired, WriteRequest::Machine { key, payload })
+                let is_newer = |queued: &WriteRequest| matches!(queued, WriteRequest::Machine { key: other, .. } if *other == key);
+                if !self.orders.queue.iter().any(is_newer) {
+                    self.request_write(desired, WriteRequest::Machine { key, payload });
+                }
             }
             Origin::Handover => {}
         }

@@ -8,7 +8,7 @@ use std::{
 use imbl::OrdMap;
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
     codec,
 };
 
@@ -79,7 +79,7 @@ fn is_current(known: &Knowledge, eligible: &EligibleNodes) -> bool {
     let own = known.is_eligible(&me).then(|| known.placement_node(&me));
     eligible.based_on == Some(revision_for_nodes(known))
         && eligible.nodes.get(&me) == own.as_ref()
-        && !bugs::is(Bug::CapFromLiveAverage)
+        && !bugs::is_planted(PlantedBug::CapFromLiveAverage)
 }
 
 /// Collects the nodes that may own slots. Unchanged nodes share their memory with the last input.

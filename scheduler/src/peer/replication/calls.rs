@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use crate::{
-    gossip::seal_message,
+    gossip::{Query, seal_message},
     peer::{Effect, Knowledge, Outbox, Ticket},
 };
 
@@ -31,11 +31,14 @@ pub(crate) enum Purpose {
     Members,
     /// To tell a peer of members that its list lacks. The answer does not matter.
     TellMembers,
+    /// To answer another node's question with this ticket, as its relay.
+    PassOn { ticket: Ticket },
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     pub(crate) peer: NodeId,
+    pub(crate) relay: Option<NodeId>,
     pub(crate) purpose: Purpose,
     pub(crate) deadline: Duration,
 }
@@ -48,6 +51,7 @@ pub(crate) struct Calls {
     pub(crate) unanswered: Vec<Call>,
     /// The number of such questions during the last input.
     pub(crate) given_up: usize,
+    pub(crate) detours: super::detours::Detours,
 }
 
 impl Calls {
@@ -63,7 +67,18 @@ impl Calls {
         out: &mut Outbox,
         peer: NodeId,
         purpose: Purpose,
-        question: &impl bincode::Encode,
+        question: &Query,
+    ) {
+        self.ask_by_way_of(known, out, (peer, None), purpose, question);
+    }
+
+    pub(super) fn ask_by_way_of(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        (peer, relay): (NodeId, Option<NodeId>),
+        purpose: Purpose,
+        question: &Query,
     ) {
         let call = out.new_ticket();
         let deadline = known
@@ -74,6 +89,7 @@ impl Calls {
         if self.under_way.len() >= CALLS_MAX {
             self.unanswered.push(Call {
                 peer,
+                relay,
                 purpose,
                 deadline,
             });
@@ -83,12 +99,13 @@ impl Calls {
             call,
             Call {
                 peer,
+                relay,
                 purpose,
                 deadline,
             },
         );
         out.effects.push_back(Effect::Question {
-            to: peer,
+            to: relay.unwrap_or(peer),
             call,
             bytes: seal_message(question),
         });
@@ -129,7 +146,7 @@ mod tests {
     fn questions_beyond_the_limit_are_not_sent_and_count_as_unanswered() {
         let (known, mut out) = knowledge(1, &[1, 2], at(0, 0));
         let mut calls = Calls::default();
-        let question = crate::gossip::Question::Hold { writes: Vec::new() };
+        let question = Query::Hold { writes: Vec::new() };
         for _ in 0..CALLS_MAX + 3 {
             calls.ask(&known, &mut out, known.me(), Purpose::Compare, &question);
         }

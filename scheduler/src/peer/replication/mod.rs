@@ -8,7 +8,9 @@
 
 pub(super) mod answering;
 pub(super) mod calls;
+pub(super) mod detours;
 pub(super) mod endorsing;
 pub(super) mod purging;
+mod relaying;
 pub(super) mod restored;
 pub(super) mod sync;

@@ -11,7 +11,7 @@ use std::{
 
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use crate::{
@@ -76,7 +76,9 @@ impl Purging {
         };
         let held = self.known_since.iter();
         let ripe: BTreeSet<u128> = held
-            .filter(|(hash, since)| is_ripe(hash, **since) || bugs::is(Bug::TombstoneDroppedEarly))
+            .filter(|(hash, since)| {
+                is_ripe(hash, **since) || bugs::is_planted(PlantedBug::TombstoneDroppedEarly)
+            })
             .take(PURGED_MAX)
             .map(|(hash, _)| *hash)
             .collect();
@@ -97,7 +99,7 @@ impl Purging {
 
     /// Whether these writes may be dropped because a peer lacks them. A second living member must lack them too.
     /// Otherwise one hostile member could delete everything. If another manager is alive, one of the two must be a
-    /// manager. If only one other manager is alive, its word is enough.
+    /// manager. If this node reaches only one other manager, its word is enough.
     ///
     /// Returns false if a second member still has to confirm this. Then `ask_next` may name that member.
     pub(crate) fn confirm(
@@ -119,6 +121,12 @@ impl Purging {
         let mut believed: BTreeSet<NodeId> = managers.copied().collect();
         if believed.is_empty() {
             believed.clone_from(&others);
+        }
+        // Behind a NAT, or in another zone, a member can't be asked.
+        let can_be_asked =
+            |node: &NodeId| nodes.is_near(node) || nodes.uplinks.links.contains_key(node);
+        if believed.iter().any(can_be_asked) {
+            believed.retain(can_be_asked);
         }
         let mut after = believed.range((Bound::Excluded(peer), Bound::Unbounded));
         let next = after.next().or_else(|| believed.first()).copied();
@@ -174,7 +182,7 @@ impl Purging {
 
 /// For each author, the last write that these tombstones and this node's earlier purges cover.
 fn last_dots(desired: &Desired, ripe: &BTreeSet<u128>) -> Vec<(String, u64, u64)> {
-    if bugs::is(Bug::TombstoneDroppedEarly) {
+    if bugs::is_planted(PlantedBug::TombstoneDroppedEarly) {
         return Vec::new();
     }
     let mut last = desired.registry.purged_up_to(&desired.me());

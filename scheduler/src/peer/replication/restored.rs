@@ -9,7 +9,7 @@
 //! writes come back from the other nodes like all others.
 
 use rand::RngExt;
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 
 use crate::{
     observed::Record,
@@ -22,7 +22,7 @@ use crate::{
 /// Chooses the generation for the writes of this run, unless it was chosen before. Must be called before each write.
 pub(crate) fn choose_generation(desired: &mut Desired, leased: &mut Leased, out: &mut Outbox) {
     start_generation_if_behind(desired, leased, out);
-    desired.has_generation |= bugs::is(Bug::OldDiskBelieved);
+    desired.has_generation |= bugs::is_planted(PlantedBug::OldDiskBelieved);
     if !desired.has_generation && !all_hold_what_this_node_holds(desired) {
         let generation = out.rng.random();
         desired.registry.start_generation(generation);
@@ -75,5 +75,5 @@ pub(crate) fn hear_own_report(nodes: &mut Nodes, clock: &Clock, record: &Record)
 /// Whether a record of this node comes from an earlier run of which its disk knows nothing.
 pub(crate) fn is_from_lost_run(nodes: &Nodes, record: &Record) -> bool {
     let is_current = record.incarnation >= nodes.membership.me().incarnation;
-    is_current && nodes.observed.is_news(record) && !bugs::is(Bug::OldDiskBelieved)
+    is_current && nodes.observed.is_news(record) && !bugs::is_planted(PlantedBug::OldDiskBelieved)
 }

@@ -8,12 +8,12 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::RngExt;
 use shoal_membership::{
     NodeId,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use super::calls::{Calls, Purpose};
 use crate::{
-    gossip::{BucketLeaves, Heartbeat, Question, compare_with},
+    gossip::{BucketLeaves, Heartbeat, Query, comparison},
     peer::{
         Config, Knowledge, Outbox, Timing,
         knowledge::{Desired, Nodes},
@@ -30,6 +30,8 @@ const FRUITLESS_MAX: u32 = 8;
 /// While no member changes, the time between comparisons of the member lists grows by one interval each time, at most
 /// this many times.
 const QUIET_MAX: u32 = 6;
+/// A hub starts syncs of its own if its registry and that of a linked node have differed in the same way for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(20);
 
 /// The root digests of a peer and of this node, which differ, and when to start a sync because of that.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +49,7 @@ struct Fruitless {
     count: u32,
 }
 
-/// What this node expects from a peer's answer to `Question::Trade`.
+/// What this node expects from a peer's answer to `Query::Trade`.
 #[derive(Clone, Debug)]
 pub(crate) struct ExpectedAnswer {
     /// Whether the peer has settled: see `knowledge/knowing.rs`. Then a complete answer completes this node's sync.
@@ -66,11 +68,13 @@ pub(crate) struct ExpectedAnswer {
 #[derive(Debug)]
 pub(crate) struct Sync {
     unequal: BTreeMap<NodeId, Unequal>,
-    /// For each peer that was sent a `Question::Trade`, what its answer should contain.
+    /// For each peer that was sent a `Query::Trade`, what its answer should contain.
     pub(crate) wanted: BTreeMap<NodeId, ExpectedAnswer>,
     /// For each running sync, the root digests of the peer and of this node at its start.
     pub(crate) under_way: BTreeMap<NodeId, (Heartbeat, Heartbeat)>,
     fruitless: BTreeMap<NodeId, Fruitless>,
+    /// For nodes of other zones: the digests of both registries, and since when they have had these values.
+    unchanged: BTreeMap<NodeId, ([u64; 2], Duration)>,
     /// Whether `Desired::heard` may have entries of dead nodes.
     may_hold_absent: bool,
     next_members: Duration,
@@ -86,6 +90,7 @@ impl Sync {
             wanted: BTreeMap::new(),
             under_way: BTreeMap::new(),
             fruitless: BTreeMap::new(),
+            unchanged: BTreeMap::new(),
             may_hold_absent: false,
             next_members: now,
             quiet: 0,
@@ -134,6 +139,7 @@ impl Sync {
         self.unequal.remove(node);
         self.fruitless.remove(node);
         self.wanted.remove(node);
+        self.unchanged.remove(node);
     }
 
     /// Takes bytes from the budget for answers. Returns false if the budget is too small.
@@ -154,6 +160,20 @@ impl Sync {
         may
     }
 
+    /// Whether the syncs of a node of another zone fail to make both registries equal. Only in its own syncs does this node
+    /// accept purges, and learn which of its writes are refused.
+    pub(crate) fn is_stuck(&mut self, known: &Knowledge, from: NodeId, theirs: Heartbeat) -> bool {
+        let (roots, now) = (
+            [theirs.desired, known.desired.registry.digests().root()],
+            known.clock.now.monotonic,
+        );
+        let last = self.unchanged.entry(from).or_insert((roots, now));
+        if last.0 != roots {
+            *last = (roots, now);
+        }
+        roots[0] != roots[1] && now >= last.1 + STUCK_AFTER
+    }
+
     /// Handles the root digests that came with a peer's packet.
     pub(crate) fn heard_roots(
         &mut self,
@@ -165,8 +185,8 @@ impl Sync {
         let ours = known.nodes.heartbeat(&known.desired);
         known.desired.heard.insert(from, theirs);
         self.may_hold_absent |= !known.nodes.presence.is_alive(&from);
-        let is_equal = theirs == ours && !bugs::is(Bug::EqualComparedForEver);
-        if is_equal || bugs::is(Bug::RumourWithoutAntiEntropy) {
+        let is_equal = theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
+        if is_equal || bugs::is_planted(PlantedBug::RumourWithoutAntiEntropy) {
             self.unequal.remove(&from);
             self.fruitless.remove(&from);
             return;
@@ -196,7 +216,7 @@ impl Sync {
         let fruitless = self
             .fruitless
             .get(peer)
-            .filter(|_| !bugs::is(Bug::EqualComparedForEver))
+            .filter(|_| !bugs::is_planted(PlantedBug::EqualComparedForEver))
             .map_or(0, |fruitless| fruitless.count)
             .min(FRUITLESS_MAX);
         let jitter = out.rng.random_range(0..1_000_u32);
@@ -239,8 +259,10 @@ impl Sync {
             .collect();
         for (node, unequal) in due {
             // If this node's state has changed, the peer's next packet shows whether the two states still differ.
-            let is_equal = unequal.theirs == ours && !bugs::is(Bug::EqualComparedForEver);
-            let may_begin = self.under_way.len() < SYNCS_MAX || bugs::is(Bug::SyncsWithoutLimit);
+            let is_equal =
+                unequal.theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
+            let may_begin =
+                self.under_way.len() < SYNCS_MAX || bugs::is_planted(PlantedBug::SyncsWithoutLimit);
             if unequal.ours != ours || is_equal {
                 self.unequal.remove(&node);
             } else if may_begin {
@@ -282,7 +304,7 @@ impl Sync {
         self.quiet = (self.quiet + 1).min(QUIET_MAX);
         if let Some(peer) = rumours::any_peer(&known.nodes, out) {
             let members = known.nodes.membership.digest();
-            let question = Question::Compare {
+            let question = Query::Compare {
                 desired: vec![],
                 observed: vec![],
                 members,
@@ -309,7 +331,7 @@ impl Sync {
         tracing::debug!(%peer, "comparing this node's state with a peer's");
         self.under_way.insert(peer, (theirs, ours));
         let members = known.nodes.membership.digest();
-        let question = compare_with(&known.desired.registry, &known.nodes.observed, members);
+        let question = comparison(&known.desired.registry, &known.nodes.observed, members);
         calls.ask(known, out, peer, Purpose::Compare, &question);
     }
 

@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 use shoal_membership::NodeId;
 
 use super::{Running, missing::Missing, updating};
-use crate::peer::knowledge::desired::zones::plain_key;
 use crate::{
     job::Job,
     payload::{VolumeHome, json},
@@ -21,7 +20,10 @@ use crate::{
         Knowledge, Outbox,
         knowledge::{
             Desired, Tasks,
-            desired::catalog::{name_of_slot, slot_of_name},
+            desired::{
+                catalog::{name_of_slot, slot_of_name},
+                zones::plain_key,
+            },
         },
         orders::volume::{self, ownership},
         outbox::publishing,

@@ -13,6 +13,7 @@ mod changes;
 mod copying;
 mod devices;
 mod files;
+mod first_data;
 mod generic;
 mod homes;
 mod jobs;
@@ -151,6 +152,7 @@ impl Running {
         self.note_services_that_run(known);
         self.stop_tasks_without_devices(known, out);
         self.stop_tasks_without_namespaces(known, out);
+        self.stop_misplaced_first_tasks(known, out);
         self.poll_data(known, out);
         let decision = self.decide(known);
         let again = decision

@@ -85,6 +85,21 @@ impl Singleton {
 }
 
 impl Running {
+    /// Whether each task that needs a lease, and that this run of the agent has started, has a fence.
+    pub(crate) fn are_fenced(&self, known: &Knowledge) -> bool {
+        let mut unfenced = self
+            .singletons
+            .iter()
+            .filter(|(_, one)| !one.is_adopted && one.until.is_none());
+        unfenced.all(|(id, _)| {
+            known
+                .tasks
+                .own
+                .get(id)
+                .is_none_or(|task| task.report.ran_at.is_none())
+        })
+    }
+
     /// Remembers a task if it needs a lease.
     pub(super) fn note_singleton(
         &mut self,

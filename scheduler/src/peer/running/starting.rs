@@ -147,6 +147,7 @@ impl Running {
             .check_start_order(known, id)
             .and_then(|()| devices::check(known, &spec))
             .and_then(|()| joined::check(known, &spec))
+            .and_then(|()| self.check_first_start(known, id, &spec))
         {
             return self.wait_for(known, out, id, missing);
         }

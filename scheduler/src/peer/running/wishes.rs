@@ -90,13 +90,23 @@ fn ordered(desired: &Desired, slot: &SlotKey) -> Option<Wish> {
     })
 }
 
-/// Removes the orders for this node that are not among its wishes. For example, their service was removed.
+/// Removes the orders for this node that are not among its wishes. For example, their service was removed. Also removes
+/// those that a worker has carried out.
 fn remove_other_orders(desired: &Desired, out: &mut Outbox, wishes: &[Wish]) {
     for (key, _, _) in desired.registry.of_kind("default", kind::VOLUME_MOVE) {
         let order = desired.registry.read_as::<VolumeMove>(key);
         let is_over = order.is_some_and(|(order, _)| {
-            order.from == desired.me().to_string()
-                && wishes.iter().all(|wish| wish.order != order.id)
+            let is_of_worker =
+                |from| desired.registry.trust().is_demoted(&from) && !desired.is_distant(&from);
+            let has_moved = || {
+                desired.catalog.homes().any(|(slot, home)| {
+                    home.node != order.from
+                        && moving::order_key(&desired.catalog.data_slot(&slot)) == *key
+                })
+            };
+            (order.from == desired.me().to_string()
+                && wishes.iter().all(|wish| wish.order != order.id))
+                || (order.from.parse().is_ok_and(is_of_worker) && has_moved())
         });
         if is_over {
             out.record_fact(desired, key.clone(), None);

@@ -13,8 +13,16 @@ use crate::{
 /// The whole cluster, as this node sees it.
 pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterView {
     let pending = super::pending_slots(known);
-    let pending_since = known.placing.note_pending(&known.clock, &pending);
     let mut tasks = super::task_views(known);
+    let stuck = tasks
+        .values()
+        .filter(|task| task.lack().is_some())
+        .map(|task| (task.report.service, task.report.slot));
+    let waiting = pending
+        .iter()
+        .map(|one| (one.service, one.slot))
+        .chain(stuck);
+    let pending_since = known.placing.note_pending(&known.clock, waiting);
     clients::choose_clients(known, tasks.values_mut());
     let roster = known.desired.catalog.roster();
     let services = known.desired.catalog.services();

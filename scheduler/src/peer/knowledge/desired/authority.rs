@@ -8,7 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use shoal_membership::{
     NodeId, PublicKey,
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
 };
 
 use super::Desired;
@@ -108,7 +108,7 @@ impl Desired {
         key.is_some_and(|key| {
             let cluster = self.registry.cluster();
             config.verifier.is_signed(record, &cluster, key)
-                || bugs::is(Bug::UnsignedReportsBelieved)
+                || bugs::is_planted(PlantedBug::UnsignedReportsBelieved)
         })
     }
 }

@@ -2,7 +2,10 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
-use shoal_membership::NodeId;
+use shoal_membership::{
+    NodeId,
+    bugs::{self, PlantedBug},
+};
 
 use super::{copies, group::Group};
 use crate::{
@@ -93,6 +96,12 @@ impl Assessment {
         };
         if assessment.situation.home != Home::Healthy {
             assessment.find_standbys(known, slot, group);
+        } else {
+            // One of two voters renews its leases alone.
+            assessment.situation.has_majority |= leases_of(known, group).is_some_and(|all| {
+                all.iter()
+                    .all(|lease| known.leased.held.contains_key(lease))
+            });
         }
         assessment
     }
@@ -214,6 +223,13 @@ fn home(
     if known.desired.catalog.member(&node).is_none() {
         return Home::Removed;
     }
+    let majority_since =
+        majority_since.map(
+            |since| match bugs::is_planted(PlantedBug::WaitCountsAlone) {
+                true => Duration::ZERO,
+                false => since,
+            },
+        );
     let has_left = known.nodes.phase_of(&known.clock, &node) == Phase::Leaving;
     let is_gone = matches!(
         known.nodes.status_of(&known.clock, &node),
@@ -236,7 +252,7 @@ fn home(
             },
         };
     }
-    match report.sickness.is_empty() {
+    match report.sickness.is_empty() || bugs::is_planted(PlantedBug::SickHomeKeepsData) {
         true => Home::Healthy,
         false => Home::Sick {
             why: report.sickness.clone(),

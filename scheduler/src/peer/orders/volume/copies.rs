@@ -308,8 +308,8 @@ pub(in crate::peer::orders) fn warning(
     }
     if copies.restore_after.is_some() && others == 1 {
         return Some(format!(
-            "with two managers, the volumes of service {name} can't always be restored automatically, and its tasks may \
-             stop while the other machine is down. Add a third manager, or set restore_after: never"
+            "with two managers, the volumes of service {name} are not restored automatically if their machine \
+             dies. Add a third manager, or set restore_after: never"
         ));
     }
     (others < copies.count).then(|| {

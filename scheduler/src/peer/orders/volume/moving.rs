@@ -166,7 +166,10 @@ pub(in crate::peer::orders) fn handover(
             Key::system(kind::VOLUME_HOME, name_of_slot(slot)),
             json(&home),
         ));
-        writes.extend(without_orders(desired, [slot]));
+        // A worker may not remove an order. A manager of its zone does that.
+        if desired.may_endorse() {
+            writes.extend(without_orders(desired, [slot]));
+        }
     }
     writes
 }

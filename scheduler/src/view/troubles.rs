@@ -1,0 +1,107 @@
+//! What is wrong with machines and slots. The agent turns this into alarms, and the simulator checks that nothing is missing.
+
+use std::time::Duration;
+
+use shoal_membership::{
+    NodeId,
+    bugs::{self, PlantedBug},
+};
+
+use super::{ClusterView, NodeStatus, TaskView};
+use crate::{
+    task::{ServiceId, Slot, TaskState},
+    volume::MOVING,
+};
+
+/// A slot is in trouble when it has waited for this long.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Something that a person should hear of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Trouble {
+    /// The node is down.
+    Down(NodeId),
+    /// Its container engine does not answer.
+    Engine(NodeId),
+    /// The slot has no node, or its task lacks a lease, a secret or a config, for this reason.
+    Waits(ServiceId, Slot, String),
+}
+
+impl ClusterView {
+    /// The present troubles. `now` is the wall time since 1970.
+    #[must_use]
+    pub fn troubles(&self, now: Duration) -> Vec<Trouble> {
+        let mut all = Vec::new();
+        for node in self.nodes.values().filter(|node| !node.has_left) {
+            // A node that has only just joined has no name yet.
+            let is_down = node.status == NodeStatus::Down && !node.hostname.is_empty();
+            all.extend(is_down.then_some(Trouble::Down(node.id)));
+            all.extend(
+                node.facts
+                    .has_lost_engine()
+                    .then_some(Trouble::Engine(node.id)),
+            );
+        }
+        let pending = self
+            .pending
+            .iter()
+            .map(|one| (one.service, one.slot, one.reason.as_str()));
+        let stuck = self
+            .tasks
+            .values()
+            .filter_map(|task| Some((task.report.service, task.report.slot, task.lack()?)));
+        for (service, slot, reason) in pending.chain(stuck) {
+            let has_lasted = self
+                .pending_since
+                .get(&(service, slot))
+                .is_some_and(|since| now.saturating_sub(*since) >= WAIT_MAX);
+            if has_lasted && !reason.starts_with(MOVING) {
+                all.push(Trouble::Waits(service, slot, reason.to_owned()));
+            }
+        }
+        all
+    }
+}
+
+impl TaskView {
+    /// Says which lease, secret or config the task waits for. A pull, a move or another service may take long without any fault.
+    pub(crate) fn lack(&self) -> Option<&str> {
+        let task = Some(&self.report).filter(|task| {
+            self.node_is_alive
+                && task.desired <= TaskState::Running
+                && task.state < TaskState::Starting
+        })?;
+        // Reports of all versions have the reason only in words.
+        let reason = task
+            .message
+            .strip_prefix("preparing; ")
+            .unwrap_or(&task.message);
+        let is_lack = names_a_lack(reason);
+        (is_lack && !bugs::is_planted(PlantedBug::WaitingTaskUnnoticed)).then_some(reason)
+    }
+}
+
+fn names_a_lack(reason: &str) -> bool {
+    let begins_with = |all: &[&str]| all.iter().any(|words| reason.starts_with(words));
+    // These go on with names that users have chosen.
+    let waits_for_others = begins_with(&[
+        "waits for service ",
+        "waits because ",
+        "waits until a task of ",
+    ]);
+    begins_with(&["secret ", "config ", "waits until the nodes agree"])
+        || (!waits_for_others
+            && [" voters", " lease"]
+                .iter()
+                .any(|word| reason.contains(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_name_of_an_awaited_service_is_not_taken_for_a_lack() {
+        let reasons = ["waits for its lease", "waits for service leases_db"];
+        assert_eq!(reasons.map(super::names_a_lack), [true, false]);
+    }
+}
