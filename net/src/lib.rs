@@ -40,6 +40,7 @@ pub mod balancer;
 mod budget;
 mod ciphers;
 mod close_reason;
+mod compat;
 mod complaints;
 mod config;
 mod congestion;
@@ -90,3 +91,6 @@ pub use stream::{RecvStream, SendStream, StreamHeader};
 pub use tls::TlsError;
 pub use token::JoinToken;
 pub use trust::TrustSet;
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Refusal;

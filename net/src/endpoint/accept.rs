@@ -206,6 +206,24 @@ pub(super) fn doubt_data(inner: &Arc<Inner>, peer: NodeId) {
     doubt(inner, peer, Class::Tunnel);
 }
 
+/// Waits for a sign of life on the data connection, if there is one. Without it, the next stream opens a new connection.
+pub(super) async fn check_data(inner: &Inner, peer: NodeId) {
+    let Some(data) = inner.peers().standing(peer, Class::Data) else {
+        return;
+    };
+    let heard = || data.connection.stats().udp_rx.datagrams;
+    let before = heard();
+    let first_sign = async {
+        while heard() == before {
+            sleep((data.connection.rtt() / 4).max(Duration::from_millis(2))).await;
+        }
+    };
+    tokio::select! {
+        () = first_sign => {}
+        is_alive = is_alive(&data.connection) => if !is_alive { inner.peers().give_up(&data) },
+    }
+}
+
 fn doubt(inner: &Arc<Inner>, peer: NodeId, class: Class) {
     let Some(data) = inner.peers().standing(peer, class) else {
         return;

@@ -30,8 +30,13 @@ use std::{
     time::Duration,
 };
 
+pub use bind::BindError;
 use bytes::Bytes;
+pub use dial::Unconnected;
+use dial::Wish;
+use inner::Inner;
 use quinn::VarInt;
+pub use send::{RequestError, StreamError};
 use shoal_membership::{NodeId, PublicKey};
 use tokio_util::sync::DropGuard;
 
@@ -48,12 +53,6 @@ use crate::{
     token::JoinToken,
     trust::TrustSet,
 };
-use dial::Wish;
-use inner::Inner;
-
-pub use bind::BindError;
-pub use dial::Unconnected;
-pub use send::{RequestError, StreamError};
 
 /// How long closing waits for the peers to learn of it. QUIC tells them at once, and then keeps each connection for
 /// three probe timeouts in case the message was lost: 0.1 s on a network that works, 3 s for a peer that never
@@ -264,6 +263,19 @@ impl Endpoint {
     pub fn redial(&self, id: NodeId) {
         // A caller that doesn't wait has no use for the error.
         let _ = dial::start_dial(&self.inner, id, Class::Control, Wish::Anew);
+    }
+
+    /// Like [`Self::open_stream`], but never on a connection whose path has just broken. That costs a round trip.
+    ///
+    /// # Errors
+    /// If the peer can't be reached.
+    pub async fn open_checked_stream(
+        &self,
+        to: NodeId,
+        header: StreamHeader,
+    ) -> Result<(SendStream, RecvStream), StreamError> {
+        accept::check_data(&self.inner, to).await;
+        self.open_stream(to, header).await
     }
 
     /// Reports that a stream to a peer got no answer. The data connection is then checked in the background. If it is

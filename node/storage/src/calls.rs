@@ -5,7 +5,7 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, pin::pin, sync::Arc, time::Duration};
 
 use serde::{Serialize, de::DeserializeOwned};
 use shoal_host::in_use::InUse;
@@ -22,6 +22,8 @@ use tokio::{
 const TO_RELAY: u8 = 8;
 /// First byte of the header of a stream from a relay. The id of the caller follows, and then its header.
 const FROM_RELAY: u8 = 9;
+/// After this time without a direct connection, relays are tried. The nodes may not have noticed yet that the path is broken.
+const HEAD_START: Duration = Duration::from_secs(2);
 /// How many relays are tried for one stream.
 const RELAYS_MAX: usize = 2;
 /// Time limit for a relay to reach the called node.
@@ -83,16 +85,21 @@ impl Calls {
         to: NodeId,
         header: StreamHeader,
     ) -> Result<(SendStream, RecvStream), StreamError> {
-        // An address may have changed. If this stream gets no answer for that reason, the next one does.
-        self.endpoint.doubt_streams(to);
         let is_apart = self.endpoint.is_out_of_reach(to)
             || self.view.borrow().are_apart(self.endpoint.id(), to);
-        if is_apart && let Some(stream) = self.open_through_relay(to, &header).await {
+        let mut direct = pin!(self.endpoint.open_checked_stream(to, header.clone()));
+        let early = match is_apart {
+            true => None,
+            false => timeout(HEAD_START, &mut direct).await.ok(),
+        };
+        if !matches!(early, Some(Ok(_)))
+            && let Some(stream) = self.open_through_relay(to, &header).await
+        {
             return Ok(stream);
         }
-        match self.endpoint.open_stream(to, header.clone()).await {
-            Err(error) if !is_apart => self.open_through_relay(to, &header).await.ok_or(error),
-            direct => direct,
+        match early {
+            Some(result) => result,
+            None => direct.await,
         }
     }
 
@@ -117,11 +124,10 @@ impl Calls {
             .collect();
         relays.sort_unstable();
         for (_, relay) in relays.into_iter().take(RELAYS_MAX) {
-            self.endpoint.doubt_streams(relay);
             let opening = async {
                 let (send, mut recv) = self
                     .endpoint
-                    .open_stream(relay, wrap(TO_RELAY, to, &header.0))
+                    .open_checked_stream(relay, wrap(TO_RELAY, to, &header.0))
                     .await
                     .ok()?;
                 recv.read_u8().await.ok().map(|_| (send, recv))
@@ -155,9 +161,9 @@ impl Calls {
                 recv,
                 ..
             } = stream;
-            endpoint.doubt_streams(node);
+
             let (onward, back) = endpoint
-                .open_stream(node, wrap(FROM_RELAY, from, &inner.0))
+                .open_checked_stream(node, wrap(FROM_RELAY, from, &inner.0))
                 .await
                 .ok()?;
             send.write_u8(0).await.ok()?;

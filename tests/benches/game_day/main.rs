@@ -119,7 +119,6 @@ impl Day {
                 .success()
         );
         lab.run(&["import", "shop:1", image.to_str()?]).ok();
-        lab.wait_for_voters();
         let day = Self {
             lab,
             ledger: Ledger::start(format!("{address}:8080").parse().ok()?),

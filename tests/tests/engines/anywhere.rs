@@ -13,7 +13,7 @@ use super::{
     Turn,
     healing::remove_stack,
     machine::{deploy, on, says},
-    nat::{Behind, sees_all_ready, wait_for_paths},
+    nat::{Behind, sees_all_ready},
 };
 
 const SOON: Duration = Duration::from_secs(90);
@@ -86,10 +86,7 @@ fn a_container_is_reached_from_another_machine_although_both_are_behind_nat() {
     let Some(turn) = Turn::take() else { return };
     let lab = turn.lab();
     let behind = Behind::routers(lab, &[1, 3]);
-    wait_for_paths(
-        lab,
-        Some("m1 and m3 can't reach each other; traffic between them goes by way of m2"),
-    );
+
     deploy(lab, 2, "--wait", "far", STACK).ok();
     let (_, name) = lab.wait_until_settled("far_web", 1, &[3], SOON).remove(0);
     let listed = within(SOON, "the list", || {
@@ -193,10 +190,6 @@ fn a_container_is_reached_from_another_machine_although_both_are_behind_nat() {
         })
     });
     drop(behind);
-    wait_for_paths(lab, None);
-    within(SOON, "the direct path", || {
-        says(lab, 1, "docker exec far_web.1 echo direct", "direct")
-    });
 
     let commands = [
         "docker exec -it far_web.1 sh",

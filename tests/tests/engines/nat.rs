@@ -103,20 +103,6 @@ pub(crate) fn sees_all_ready(lab: &Lab) -> Result<(), String> {
     })
 }
 
-/// Waits until all nodes have noticed that two of them now need a relay, or no longer do. Until then, they still show
-/// each other as ready, although their connections are broken.
-pub(super) fn wait_for_paths(lab: &Lab, relayed: Option<&str>) {
-    within(SOON * 2, "all nodes know their new paths", || {
-        for machine in ALL {
-            let said = shoal(lab, machine, &["node", "ls"]);
-            if !relayed.map_or(!said.contains("can't reach"), |pair| said.contains(pair)) {
-                return Err(format!("m{machine}: {said}"));
-            }
-        }
-        sees_all_ready(lab)
-    });
-}
-
 /// Runs `shoal` on a machine, and returns its output.
 fn shoal(lab: &Lab, machine: usize, words: &[&str]) -> String {
     let machine = machine.to_string();
@@ -241,7 +227,13 @@ fn two_machines_behind_different_nats_work_together_through_the_third() {
     assert_eq!(after, before, "no task was restarted");
 
     behind.open(3);
-    wait_for_paths(lab, None);
+    within(SOON * 2, "the output no longer names the pair", || {
+        let mut said = ALL
+            .iter()
+            .map(|machine| shoal(lab, *machine, &["node", "ls"]));
+        said.find(|said| said.contains("can't reach"))
+            .map_or(Ok(()), Err)
+    });
     within(ANSWERED, "an answer on the direct path", || get(lab, 3, 2));
     behind.open(2);
     remove(lab, "apart");

@@ -179,7 +179,6 @@ fn a_site_survives_a_move_the_loss_of_a_machine_and_the_loss_of_all_machines() {
     for volume in ["wp_uploads", "wp_data"] {
         wait_for_copies(lab, volume, since.ok().trim());
     }
-    lab.wait_for_voters();
     lab.run(&["kill", &lost.to_string()]).ok();
     let restored = database(lab, &others);
     let listed = lab.docker(others[0], &["service", "ps", "--no-trunc", "wp_db"]);

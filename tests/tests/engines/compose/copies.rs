@@ -72,7 +72,6 @@ fn an_app_outlives_its_machine_with_every_kind_of_data_and_says_what_went_wrong(
   web: {build: {dockerfile_inline: \"FROM shoal-lab:1\\nENV WEB=1\"}, stop_signal: SIGKILL, deploy: {replicas: 0}}
   tied: {IDLE, volumes: ['/srv/other:/other:ro']}
 volumes: {named: }");
-    lab.wait_for_voters();
     assert_eq!(
         app.on(1, "c up -d --copies 2 --copy-every 1s").err.trim(),
         "--copy-every must be at least 10s"

@@ -152,7 +152,6 @@ fn a_task_has_a_limited_log_and_can_be_restarted(app: &App<'_>, machine: usize) 
 }
 
 fn an_app_is_reached_copied_and_backed_up(app: &App<'_>) {
-    app.lab.wait_for_voters();
     app.sh("c up -d --copies 2");
     app.soon(
         "c exec db sh -c 'echo first >/data/f; cat /data/f'",

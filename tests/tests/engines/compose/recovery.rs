@@ -22,7 +22,6 @@ volumes: {data: }",
         app.on(machine, "for s in db web; do c -p sick exec $s sh -c 'echo -n x >>/data/f; dd if=/dev/null of=/data/f conv=notrunc,fsync'; done").ok().to_owned()
     };
     let read = "for s in db web; do c -p sick exec $s cat /data/f; done";
-    lab.wait_for_voters();
     app.sh("c up -d --copies 2 --copy-every 1h --restore-after 10s; shoal snapshot create");
     write(1);
     lab.run(&["stop", "1"]).ok();

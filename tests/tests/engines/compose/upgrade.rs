@@ -98,5 +98,4 @@ fn a_stack_of_format_1_keeps_its_secret_config_network_labels_and_volumes() {
             "hush\none\none",
         );
     }
-    lab.wait_for_voters();
 }
