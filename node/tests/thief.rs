@@ -9,7 +9,7 @@ use shoal_membership::NodeId;
 use shoal_net::{Endpoint, EndpointConfig, Inbox, StreamHeader, TrustSet};
 use shoal_scheduler::{
     access::{Grant, PersonKey},
-    gossip::{Question, seal_message},
+    gossip::{Query, seal_message},
     payload::ServiceRecord,
     registry::{Act, ActRecord, Admission, Key, Registry, kind},
 };
@@ -67,7 +67,7 @@ impl Thief {
                 .prepare(key, payload, Duration::from_secs(4_000_000_000))
                 .to_bytes()
         });
-        let question = seal_message(&Question::Hold {
+        let question = seal_message(&Query::Hold {
             writes: writes.collect(),
         });
         within(SOON, "the victim's answer", || {

@@ -259,7 +259,7 @@ impl Start {
             let requests = &mut frontend.requests;
             let asked = tokio::select! {
                 asked = requests.entering.recv() => asked,
-                never = enter::refuse(&mut requests.orders, &mut requests.leaving) => match never {},
+                never = enter::refuse(&mut requests.typed, &mut requests.leaving) => match never {},
             };
             let Some(asked) = asked else {
                 return Err("the API has ended".to_owned().into());
@@ -302,7 +302,7 @@ impl Start {
         let requests = &mut frontend.requests;
         let entered = tokio::select! {
             entered = attempt.enter(&mut self.identity) => entered?,
-            never = enter::refuse(&mut requests.orders, &mut requests.leaving) => match never {},
+            never = enter::refuse(&mut requests.typed, &mut requests.leaving) => match never {},
         };
         set_active(&self.args.data_dir).map_err(|error| error.to_string())?;
         Ok(entered)

@@ -206,6 +206,7 @@ impl Owner {
                     self.input(Input::Task(task_change(event.task, event.change)));
                 }
                 Some(request) = sources.requests.orders.recv() => self.order(request),
+                Some(request) = sources.requests.typed.recv() => self.answer_request(request),
                 Some(question) = sources.requests.questions.recv() => self.answer_question(question),
                 Some(reply) = sources.requests.zones.recv() => {
                     // The caller may be gone.

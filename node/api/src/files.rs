@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 
 use crate::{
     backend::{
-        handle::Handle,
+        handle::AgentHandle,
         lookup,
         lookup::Purpose,
         orders::{Concern, carry_out, receipt_headers, until_seen},
@@ -120,7 +120,11 @@ fn object(kind: FileKind, file: &FileView) -> File {
     }
 }
 
-fn list(kind: FileKind, handle: &Handle, parameters: &Parameters) -> Result<Response, ApiError> {
+fn list(
+    kind: FileKind,
+    handle: &AgentHandle,
+    parameters: &Parameters,
+) -> Result<Response, ApiError> {
     let filters = Filters::read(parameters, &FILTERS)?;
     let view = handle.view.borrow().clone();
     let matches = |file: &&FileView| {
@@ -135,7 +139,7 @@ fn list(kind: FileKind, handle: &Handle, parameters: &Parameters) -> Result<Resp
     body::json(&files)
 }
 
-fn inspect(kind: FileKind, handle: &Handle, id: &str) -> Result<Response, ApiError> {
+fn inspect(kind: FileKind, handle: &AgentHandle, id: &str) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let file = lookup::file(&view, kind, id, Purpose::Read)?;
     let mut object = object(kind, file);
@@ -169,7 +173,7 @@ pub(super) fn check_labels(
 
 async fn create(
     kind: FileKind,
-    handle: &Handle,
+    handle: &AgentHandle,
     parameters: &Parameters,
     concern: Concern,
     text: String,
@@ -211,7 +215,7 @@ async fn create(
 
 /// Encrypts a secret for this node, and for the nodes that keep its key while no service uses the secret.
 async fn encrypted(
-    handle: &Handle,
+    handle: &AgentHandle,
     spec: FileSpec,
     value: Zeroizing<Vec<u8>>,
 ) -> Result<NewFile, ApiError> {
@@ -246,7 +250,7 @@ pub(super) fn new_id() -> Result<FileId, ApiError> {
 
 async fn update(
     kind: FileKind,
-    handle: &Handle,
+    handle: &AgentHandle,
     id: &str,
     parameters: &Parameters,
     concern: Concern,
@@ -294,7 +298,7 @@ fn is_value_of(kind: FileKind, file: &FileView, value: &[u8]) -> bool {
 
 async fn remove(
     kind: FileKind,
-    handle: &Handle,
+    handle: &AgentHandle,
     id: &str,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -313,7 +317,7 @@ macro_rules! handlers {
 
             #[doc = concat!("`GET ", $path, "`")]
             pub(crate) async fn list(
-                State(handle): State<Handle>,
+                State(handle): State<AgentHandle>,
                 parameters: Parameters,
             ) -> Result<Response, ApiError> {
                 super::list($kind, &handle, &parameters)
@@ -321,7 +325,7 @@ macro_rules! handlers {
 
             #[doc = concat!("`GET ", $path, "/{id}`")]
             pub(crate) async fn inspect(
-                State(handle): State<Handle>,
+                State(handle): State<AgentHandle>,
                 Id(id): Id,
             ) -> Result<Response, ApiError> {
                 super::inspect($kind, &handle, &id)
@@ -329,7 +333,7 @@ macro_rules! handlers {
 
             #[doc = concat!("`POST ", $path, "/create`")]
             pub(crate) async fn create(
-                State(handle): State<Handle>,
+                State(handle): State<AgentHandle>,
                 parameters: Parameters,
                 concern: Concern,
                 RawText(text): RawText,
@@ -339,7 +343,7 @@ macro_rules! handlers {
 
             #[doc = concat!("`POST ", $path, "/{id}/update?version=`")]
             pub(crate) async fn update(
-                State(handle): State<Handle>,
+                State(handle): State<AgentHandle>,
                 Id(id): Id,
                 parameters: Parameters,
                 concern: Concern,
@@ -350,7 +354,7 @@ macro_rules! handlers {
 
             #[doc = concat!("`DELETE ", $path, "/{id}`")]
             pub(crate) async fn remove(
-                State(handle): State<Handle>,
+                State(handle): State<AgentHandle>,
                 Id(id): Id,
                 concern: Concern,
             ) -> Result<Response, ApiError> {

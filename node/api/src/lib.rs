@@ -10,6 +10,7 @@
 
 mod backend;
 mod cluster;
+mod compat;
 mod containers;
 mod files;
 mod http;
@@ -33,13 +34,14 @@ pub use people::Entrance;
 pub use self::{
     backend::{
         handle::{
-            AgentInfo, Answer, EnterRequest, Handle, LeaveRequest, NewLink, NodeState,
+            AgentHandle, AgentInfo, Answer, EnterRequest, Handle, LeaveRequest, NewLink, NodeState,
             OrderRequest, Question, ServiceChange,
         },
         history::History,
         log_source::{LogEvent, LogSource, LogTarget, TaskLogLine},
         other_nodes::{Connection, OtherNodes},
         reach::Reach,
+        requests::AgentRequest,
         standing_token::StandingToken,
     },
     cluster::init_join::{begin_as, join_as_started},
@@ -52,3 +54,6 @@ pub use self::{
         socket::{Socket, SocketError, bind},
     },
 };
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::{Identity, LogQuery, LogStream};

@@ -9,26 +9,30 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{delete, get, post},
 };
-use serde_json::Value;
 use shoal_api_types::objects::{Me, NamespaceQuota, User};
-use shoal_scheduler::order::OrderError;
 use shoal_scheduler::{
     access::{Grant, Kind, Verb},
-    order::Order,
+    order::{Order, OrderError},
     spec::namespace,
 };
 
-use crate::http::query::Parameters;
 use crate::{
     backend::{
-        handle::{Handle, Question},
-        orders::{Concern, ask_for_all, carry_out, receipt_headers},
+        handle::AgentHandle,
+        orders::{Concern, carry_out, receipt_headers},
+        requests::AgentRequest,
     },
     containers::passes,
-    http::{body, body::RawText, date::rfc3339, error::ApiError, query::Id},
+    http::{
+        body,
+        body::RawText,
+        date::rfc3339,
+        error::ApiError,
+        query::{Id, Parameters},
+    },
 };
 
-pub(super) fn all() -> Router<Handle> {
+pub(super) fn all() -> Router<AgentHandle> {
     let lock =
         |is_locked| move |State(handle), concern| order(handle, Order::SetLock(is_locked), concern);
     Router::new()
@@ -52,7 +56,7 @@ pub(super) fn all() -> Router<Handle> {
         .route("/orders", get(orders))
 }
 
-async fn order(handle: Handle, order: Order, concern: Concern) -> Result<Response, ApiError> {
+async fn order(handle: AgentHandle, order: Order, concern: Concern) -> Result<Response, ApiError> {
     let receipt = carry_out(&handle, order, concern).await?;
     Ok((StatusCode::NO_CONTENT, receipt_headers(&receipt)).into_response())
 }
@@ -63,7 +67,7 @@ fn read<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, ApiError> {
 }
 
 /// The grant that limits what the client sees. `None`: it sees everything.
-fn limiting(handle: &Handle) -> Option<&Grant> {
+fn limiting(handle: &AgentHandle) -> Option<&Grant> {
     handle
         .person
         .as_ref()
@@ -71,7 +75,7 @@ fn limiting(handle: &Handle) -> Option<&Grant> {
         .filter(|grant| !grant.is_admin())
 }
 
-async fn me(State(handle): State<Handle>) -> Result<Response, ApiError> {
+async fn me(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let grant = handle.person.as_ref().map(|person| &*person.grant);
     let agent = &handle.agent;
@@ -95,7 +99,7 @@ async fn me(State(handle): State<Handle>) -> Result<Response, ApiError> {
     })
 }
 
-async fn people(State(handle): State<Handle>) -> Result<Response, ApiError> {
+async fn people(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let own = limiting(&handle).and_then(Grant::namespace);
     let mut all = Vec::from_iter(
@@ -114,7 +118,7 @@ async fn people(State(handle): State<Handle>) -> Result<Response, ApiError> {
 
 /// With `replace=true`, the grant may replace one that differs only in its extras.
 async fn add_person(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
     RawText(text): RawText,
@@ -133,7 +137,7 @@ async fn add_person(
     order(handle, Order::AddPerson(grant), concern).await
 }
 
-async fn quotas(State(handle): State<Handle>) -> Result<Response, ApiError> {
+async fn quotas(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let objects = view
         .people
@@ -148,7 +152,7 @@ async fn quotas(State(handle): State<Handle>) -> Result<Response, ApiError> {
 }
 
 async fn set_quota(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(name): Id,
     concern: Concern,
     RawText(text): RawText,
@@ -157,17 +161,12 @@ async fn set_quota(
 }
 
 /// Who has ordered what, the oldest order first.
-async fn orders(State(handle): State<Handle>) -> Result<Response, ApiError> {
-    let Value::Array(mut orders) = ask_for_all(&handle, |reply| Question::Orders { reply }).await?
-    else {
-        return body::json(&[(); 0]);
-    };
+async fn orders(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
+    let mut orders = handle.request_for_all(AgentRequest::Orders).await?;
     if let Some(grant) = limiting(&handle) {
         orders.retain_mut(|order| {
-            let name = order["Name"].as_str().unwrap_or_default();
-            let shown = shown_name(grant, order["Kind"].as_str().unwrap_or_default(), name)
-                .map(str::to_owned);
-            shown.map(|name| order["Name"] = name.into()).is_some()
+            let shown = shown_name(grant, &order.kind, &order.name).map(str::to_owned);
+            shown.map(|name| order.name = name).is_some()
         });
     }
     body::json(&orders)

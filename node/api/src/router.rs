@@ -11,7 +11,7 @@ use super::{
     logs, networks, people_routes, services, tasks, volumes,
 };
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     cluster::{
         held_back, info, init_join, nodes, partitions, ping, readiness, shoal, swarm,
         system_version, voters,
@@ -26,7 +26,11 @@ use crate::{
 };
 
 /// The handlers, for paths without a version.
-pub(super) fn routes(handle: Handle, stop: CancellationToken, permits: StreamPermits) -> Router {
+pub(super) fn routes(
+    handle: AgentHandle,
+    stop: CancellationToken,
+    permits: StreamPermits,
+) -> Router {
     let endless = logs::routes(stop.clone())
         .merge(events::routes(stop.clone()))
         .merge(overview::routes(stop.clone()));
@@ -52,7 +56,7 @@ pub(super) fn routes(handle: Handle, stop: CancellationToken, permits: StreamPer
         ))
 }
 
-fn docker_routes() -> Router<Handle> {
+fn docker_routes() -> Router<AgentHandle> {
     Router::new()
         .route("/_ping", get(ping::ping))
         .route("/info", get(info::info))
@@ -113,7 +117,7 @@ fn docker_routes() -> Router<Handle> {
         )
 }
 
-fn shoal_routes() -> Router<Handle> {
+fn shoal_routes() -> Router<AgentHandle> {
     Router::new()
         .route("/check", post(planned::check))
         .route("/cluster", get(shoal::cluster))

@@ -9,6 +9,7 @@ mod address;
 mod backup;
 mod closed_ports;
 mod commands;
+mod compat;
 mod completion;
 mod compose;
 mod conflicts;
@@ -92,6 +93,9 @@ pub use self::{
     parts::{Parts, Running, SendRunning},
     stack::{FilePlan, LoadStack, StackPlan, load_stack},
 };
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Entry;
 
 /// A container scheduler with no manager
 #[derive(Parser, Debug)]

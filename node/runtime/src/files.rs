@@ -23,6 +23,9 @@ use zeroize::Zeroizing;
 
 use super::private_folder;
 
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::FileRoom;
+
 /// `RAMFS_MAGIC` of linux/magic.h.
 const RAMFS_MAGIC: i64 = 0x8584_58f6;
 /// Maximum total size of a task's files, in bytes.

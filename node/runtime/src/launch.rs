@@ -84,30 +84,7 @@ const fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// The label of a task's own copy of the spec that has the labels of its node, as JSON.
-const NODE_LABELS: &str = "shoal.node-labels";
-
 impl Launch {
-    /// Adds the labels of the task's node, for templates.
-    #[must_use]
-    pub fn with_node_labels(mut self, labels: &BTreeMap<String, String>) -> Self {
-        if *labels != self.node_labels() {
-            Arc::make_mut(&mut self.spec).labels.insert(
-                NODE_LABELS.to_owned(),
-                serde_json::json!(labels).to_string(),
-            );
-        }
-        self
-    }
-
-    pub(crate) fn node_labels(&self) -> BTreeMap<String, String> {
-        self.spec
-            .labels
-            .get(NODE_LABELS)
-            .and_then(|json| serde_json::from_str(json).ok())
-            .unwrap_or_default()
-    }
-
     /// The task's name as in Swarm: `service.slot.id`.
     #[must_use]
     pub fn task_name(&self) -> String {

@@ -7,7 +7,9 @@
 //! A runtime stores what the agent needs to take over the tasks after a restart.
 
 mod api_sockets;
+mod assignment;
 mod change;
+mod compat;
 mod data_dir_place;
 pub mod docker;
 mod events;
@@ -29,6 +31,7 @@ mod wish;
 use std::{future::Future, net::IpAddr, pin::Pin, time::Duration};
 
 pub use api_sockets::ApiSockets;
+pub use assignment::Assignment;
 pub use change::{Change, Live};
 pub use events::{EventReceiver, Events, RuntimeEvent, events};
 pub use fence::Fence;
@@ -38,6 +41,9 @@ pub use logs::{LogLine, LogLines, LogOptions, LogStream, NoLog};
 pub use proc_table::{Process, boot_id};
 pub use process::{dispatch, shim_main};
 use shoal_scheduler::{spec::ContainerSpec, task::TaskId};
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::{Adopted, Output};
 
 /// A future that a trait object can return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -74,6 +80,16 @@ pub trait Runtime: Send + Sync {
 
     /// Starts a task. Does nothing if this runtime knows the task already.
     fn start(&self, launch: Launch);
+
+    /// Like [`Self::prepare`], with the labels of the node.
+    fn prepare_assigned(&self, assignment: Assignment) {
+        self.prepare(assignment.into());
+    }
+
+    /// Like [`Self::start`], with the labels of the node.
+    fn start_assigned(&self, assignment: Assignment) {
+        self.start(assignment.into());
+    }
 
     /// Stops a task: sends its stop signal, and SIGKILL after its grace period. When it has ended,
     /// [`Change::Exited`] is reported. For an unknown task [`Change::Removed`] is reported.

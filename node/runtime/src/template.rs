@@ -11,13 +11,16 @@
 //! Everything else in Go's template language is an error. An unknown name is an error, too. Only in `index` and `env`,
 //! an unknown name gives an empty text, as on Swarm.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use shoal_host::architecture::kernel_word;
-use shoal_scheduler::spec::FileKind;
-use shoal_scheduler::{spec::ServiceSpec, task::TaskReport, view::NodeView};
+use shoal_scheduler::{
+    spec::{FileKind, ServiceSpec},
+    task::TaskReport,
+    view::NodeView,
+};
 
-use super::{Launch, files::OpenFile};
+use super::{Assignment, Launch, files::OpenFile};
 
 /// Maximum size of an expanded text up to the end of its last template, in bytes.
 const EXPANDED_MAX: usize = 1 << 20;
@@ -34,6 +37,7 @@ pub struct BadTemplate {
 #[derive(Clone, Copy)]
 pub struct Template<'a> {
     launch: &'a Launch,
+    node_labels: Option<&'a BTreeMap<String, String>>,
     architecture: &'a str,
     files: &'a [OpenFile],
 }
@@ -53,7 +57,17 @@ impl<'a> Template<'a> {
         Self {
             launch,
             architecture,
+            node_labels: None,
             files: &[],
+        }
+    }
+
+    /// Like [`Self::new`], with the labels of the node.
+    #[must_use]
+    pub fn of(assignment: &'a Assignment, architecture: &'a str) -> Self {
+        Self {
+            node_labels: Some(&assignment.node_labels),
+            ..Self::new(assignment, architecture)
         }
     }
 
@@ -91,7 +105,10 @@ impl<'a> Template<'a> {
 
     fn value(&self, action: &str) -> Result<String, String> {
         let launch = self.launch;
-        let node_labels = launch.node_labels();
+        let node_labels = self
+            .node_labels
+            .cloned()
+            .unwrap_or_else(|| Assignment::from(launch.clone()).node_labels);
         let (owner, field, labels) = match action
             .trim_start_matches("index")
             .trim_start()
@@ -198,8 +215,8 @@ pub fn host_name(spec: &Arc<ServiceSpec>, task: &TaskReport, node: &NodeView) ->
         volumes: Default::default(),
         writers: Default::default(),
     };
-    Template::new(
-        &launch.with_node_labels(&node.spec.labels),
+    Template::of(
+        &Assignment::new(launch, node.spec.labels.clone()),
         &node.facts.architecture,
     )
     .expand(text)

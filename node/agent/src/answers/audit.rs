@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
 use shoal_api::rfc3339;
 use shoal_api_types::objects::AuditEntry;
 use shoal_scheduler::{
@@ -10,8 +9,8 @@ use shoal_scheduler::{
     view::{ClusterView, harmless},
 };
 
-/// All known orders as JSON, the oldest first.
-pub(crate) fn answer(view: &ClusterView, registry: &Registry) -> Value {
+/// All known orders, the oldest first.
+pub(crate) fn answer(view: &ClusterView, registry: &Registry) -> Vec<AuditEntry> {
     let mut orders = BTreeSet::new();
     for signed in registry.entries().flat_map(|(_, entry)| entry.siblings()) {
         let write = &signed.write;
@@ -25,17 +24,17 @@ pub(crate) fn answer(view: &ClusterView, registry: &Registry) -> Value {
             );
         }
     }
-    let objects = orders.into_iter().map(|(order, (action, kind, name))| {
-        json!(AuditEntry {
+    let objects = orders
+        .into_iter()
+        .map(|(order, (action, kind, name))| AuditEntry {
             time: rfc3339(order.at),
             person: person(registry.grants(), &order),
             node: node_name(view, &order.node.to_string()),
             node_id: order.node.to_string(),
             action: action.to_owned(),
             kind: harmless(&kind),
-            name: harmless(&name)
-        })
-    });
+            name: harmless(&name),
+        });
     objects.collect()
 }
 

@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use serde_json::{Value, json};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     placement::{self, Plan},
@@ -16,14 +15,14 @@ use shoal_scheduler::{
 /// The maximum number of warnings.
 const WARNINGS_MAX: usize = 10;
 
-/// The warnings for a drain of this node, as a JSON list of texts. `input` and `plan` are from before the drain.
+/// The warnings for a drain of this node. `input` and `plan` are from before the drain.
 /// `movable`: the slots whose data another node can take.
 pub(crate) fn answer(
     input: &placement::Input,
     plan: &Plan,
     node: NodeId,
     movable: &BTreeSet<SlotKey>,
-) -> Value {
+) -> Vec<String> {
     let mut drained = input.clone();
     if let Some(known) = drained.nodes.get_mut(&node) {
         Arc::make_mut(known).availability = Availability::Drain;
@@ -85,11 +84,12 @@ pub(crate) fn answer(
             names.join(", ")
         ));
     }
-    json!(warnings)
+    warnings
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
     use shoal_scheduler::{task::ServiceId, view::NodeFacts};
 
     use super::*;
@@ -127,7 +127,7 @@ mod tests {
             ..placement::Input::default()
         };
         let plan = placement::plan(&input);
-        [first, second].map(|node| answer(&input, &plan, node, &BTreeSet::new()))
+        [first, second].map(|node| json!(answer(&input, &plan, node, &BTreeSet::new())))
     }
 
     #[test]

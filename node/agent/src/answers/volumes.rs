@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use serde_json::{Value, json};
 use shoal_api::rfc3339;
 use shoal_api_types::objects::{Copies, Move, SlotData, Volume, VolumeSnapshot};
 use shoal_membership::NodeId;
@@ -18,13 +17,13 @@ use shoal_scheduler::{
 /// A slot's volume on a node: the id of the node, the name of the volume, and the slot.
 type Place = (String, String, String);
 
-/// The volumes as JSON.
+/// The volumes.
 pub(crate) fn answer(
     view: &ClusterView,
     registry: &Registry,
     volumes: &[KnownVolume],
     moves: &[KnownMove],
-) -> Value {
+) -> Vec<Volume> {
     let first_uses = first_uses(registry);
     let object = |volume: &KnownVolume| {
         let (id, slot) = (volume.node.to_string(), volume.slot.to_string());
@@ -33,7 +32,7 @@ pub(crate) fn answer(
         let copies = view
             .copies_of(volume.service_id, volume.slot)
             .filter(|_| !volume.is_left);
-        json!(Volume {
+        Volume {
             name: volume.name.clone(),
             node_id: id.clone(),
             node: node
@@ -50,7 +49,7 @@ pub(crate) fn answer(
             used_by: users_of(view, volume),
             first_used_at: first_uses.get(&place).map(|at| rfc3339(*at)),
             ..Default::default()
-        })
+        }
     };
     volumes.iter().map(object).collect()
 }
@@ -88,18 +87,18 @@ fn users_of(view: &ClusterView, volume: &KnownVolume) -> Option<Vec<String>> {
     Some(users)
 }
 
-/// The data of a slot as JSON. `data`: the node that has it, and the volumes that would move with it.
+/// The data of a slot. `data`: the node that has it, and the volumes that would move with it.
 pub(crate) fn of_slot(
     slot: SlotKey,
     data: Option<(NodeId, Vec<String>)>,
     moves: &[KnownMove],
-) -> Value {
+) -> SlotData {
     let (node, volumes) = data.unzip();
-    json!(SlotData {
+    SlotData {
         node_id: node.map(|node| node.to_string()),
         volumes,
-        current_move: move_of(slot, moves)
-    })
+        current_move: move_of(slot, moves),
+    }
 }
 
 fn move_of(slot: SlotKey, moves: &[KnownMove]) -> Option<Move> {
@@ -138,6 +137,7 @@ fn first_uses(registry: &Registry) -> BTreeMap<Place, Duration> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use shoal_membership::{ClusterId, SecretKey};
     use shoal_samples::{node, view};
     use shoal_scheduler::{
@@ -173,7 +173,7 @@ mod tests {
         let mut machine = node(2);
         machine.status = NodeStatus::Down;
         view.nodes = [(nodes[0], node(1)), (nodes[1], machine)].into();
-        let answer = answer(&view, &registry, &volumes, &[]);
+        let answer = json!(answer(&view, &registry, &volumes, &[]));
         assert_eq!(answer[0]["IsDown"], false);
         assert_eq!(answer[1]["IsDown"], true);
         assert_eq!(answer[0]["FirstUsedAt"], "1970-01-01T00:01:00.000000000Z");

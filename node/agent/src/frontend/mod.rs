@@ -10,8 +10,8 @@ use std::{io::ErrorKind, sync::Arc};
 
 use shoal_api as api;
 use shoal_api::{
-    AgentInfo, EnterRequest, Handle, History, LeaveRequest, NodeState, OrderRequest, Question,
-    Reach, Server, StandingToken,
+    AgentHandle, AgentInfo, AgentRequest, EnterRequest, Handle, History, LeaveRequest, NodeState,
+    OrderRequest, Question, Reach, Server, StandingToken,
     monitor::{Monitor, ZonesReply},
 };
 use shoal_host::{
@@ -61,7 +61,7 @@ pub(super) struct Frontend {
     pub(super) requests: Requests,
     pub(super) stop: CancellationToken,
     pub(super) api: ServerTask,
-    pub(super) handle: Handle,
+    pub(super) handle: AgentHandle,
     pub(super) logins: mpsc::Sender<PersonRequest>,
 }
 
@@ -76,6 +76,7 @@ pub(super) struct Shown {
 pub(super) struct Requests {
     pub(super) orders: mpsc::Receiver<OrderRequest>,
     pub(super) questions: mpsc::Receiver<Question>,
+    pub(super) typed: mpsc::Receiver<AgentRequest>,
     pub(super) zones: mpsc::Receiver<ZonesReply>,
     pub(super) leaving: mpsc::Receiver<LeaveRequest>,
     pub(super) entering: mpsc::Receiver<EnterRequest>,
@@ -168,7 +169,7 @@ impl Start {
     /// Serves the API to containers and to people. Returns the queue for the logins of people.
     fn open_other_entrances(
         &self,
-        handle: &Handle,
+        handle: &AgentHandle,
         stop: &CancellationToken,
     ) -> mpsc::Sender<PersonRequest> {
         if let Some(sockets) = self.engine.sockets() {
@@ -285,11 +286,12 @@ impl Start {
             (mpsc::Sender<OrderRequest>, mpsc::Receiver<OrderRequest>),
         ),
         virtual_addresses: VirtualAddresses,
-    ) -> (Handle, Requests) {
+    ) -> (AgentHandle, Requests) {
         let (questions, question_queue) = mpsc::channel(QUEUE);
         let (zones, zone_queue) = mpsc::channel(QUEUE);
         let (leaving, leaving_queue) = mpsc::channel(1);
         let (entering, entering_queue) = mpsc::channel(1);
+        let (typed, typed_queue) = mpsc::channel(QUEUE);
         let handle = Handle {
             reach: shown.reach.subscribe(),
             view: shown.view.subscribe(),
@@ -329,10 +331,11 @@ impl Start {
             orders: order_queue,
             questions: question_queue,
             zones: zone_queue,
+            typed: typed_queue,
             leaving: leaving_queue,
             entering: entering_queue,
         };
-        (handle, requests)
+        (AgentHandle::new(handle, typed), requests)
     }
 
     /// The address or interface of `--advertise`, or else the one that a user gave when this node entered its cluster.

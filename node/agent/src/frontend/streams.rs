@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use shoal_api::Handle;
+use shoal_api::AgentHandle;
 use shoal_net::{Endpoint, IncomingStream, Streams, balancer::Balancer};
 use shoal_storage::{Storage, calls::Calls, images::ImageServer};
 use tokio_util::sync::CancellationToken;
@@ -19,7 +19,7 @@ pub(crate) struct StreamReceivers {
     pub(crate) calls: Calls,
     pub(crate) images: ImageServer,
     pub(crate) tunnels: Tunnels,
-    pub(crate) handle: Handle,
+    pub(crate) handle: AgentHandle,
     pub(crate) balancer: Balancer,
     pub(crate) storage: Storage,
     pub(crate) credentials: Arc<SharedCredentials>,

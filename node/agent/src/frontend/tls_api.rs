@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use axum::{extract::Request, middleware::map_request};
 use sha2::{Digest, Sha256};
 use shoal_api as api;
-use shoal_api::{Entrance, Handle};
+use shoal_api::{AgentHandle, Entrance};
 use shoal_api_types::{certificates, signing::Login};
 use shoal_host::{http_server, http_server::ClientCertificate};
 use shoal_membership::SecretKey;
@@ -31,7 +31,7 @@ const RETRY_EVERY: Duration = Duration::from_secs(3);
 pub(crate) async fn serve(
     address: SocketAddr,
     secret: SecretKey,
-    handle: Handle,
+    handle: AgentHandle,
     stop: CancellationToken,
 ) {
     let provider = Arc::new(crypto::ring::default_provider());

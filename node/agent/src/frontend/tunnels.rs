@@ -5,7 +5,7 @@
 
 use std::{future::pending, path::PathBuf, sync::Arc, time::Duration};
 
-use shoal_api::{Connection, Entrance, Handle, OtherNodes, router_at, serve_stream};
+use shoal_api::{AgentHandle, Connection, Entrance, OtherNodes, router_at, serve_stream};
 use shoal_membership::NodeId;
 use shoal_net::{IncomingStream, RecvStream, SendStream, StreamHeader};
 use shoal_runtime::BoxFuture;
@@ -57,7 +57,11 @@ impl Tunnels {
     }
 
     /// Serves a tunnel. Gives any other stream back.
-    pub(crate) fn serve(&self, handle: &Handle, stream: IncomingStream) -> Option<IncomingStream> {
+    pub(crate) fn serve(
+        &self,
+        handle: &AgentHandle,
+        stream: IncomingStream,
+    ) -> Option<IncomingStream> {
         if stream.header.0.first() != Some(&TUNNEL) {
             return Some(stream);
         }
@@ -106,7 +110,7 @@ impl Tunnels {
 }
 
 /// Connects to an API that takes its client for another node of a locked cluster.
-fn serve_guarded(handle: Handle, stop: CancellationToken) -> Result<UnixStream, String> {
+fn serve_guarded(handle: AgentHandle, stop: CancellationToken) -> Result<UnixStream, String> {
     let (ours, theirs) = UnixStream::pair().map_err(|error| error.to_string())?;
     tokio::spawn(serve_stream(
         theirs,

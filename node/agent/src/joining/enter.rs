@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use shoal_api::{LeaveRequest, OrderRequest};
+use shoal_api::{AgentRequest, LeaveRequest};
 use shoal_host::entropy;
 use shoal_membership::ClusterId;
 use shoal_net::{Endpoint, JoinAnswer, JoinError, JoinToken};
@@ -152,7 +152,7 @@ fn joined(token: &JoinToken, answer: &JoinAnswer, welcome: Welcome) -> KnownClus
 
 /// Refuses orders and requests to leave, with a reason, while this node is not in a cluster.
 pub(crate) async fn refuse(
-    orders: &mut mpsc::Receiver<OrderRequest>,
+    orders: &mut mpsc::Receiver<AgentRequest>,
     leavers: &mut mpsc::Receiver<LeaveRequest>,
 ) -> std::convert::Infallible {
     loop {
@@ -160,7 +160,7 @@ pub(crate) async fn refuse(
         tokio::select! {
             Some(request) = orders.recv() => {
                 let error = "this node has not joined its cluster yet; try again when it has";
-                let _ = request.reply.send(Err(OrderError::Unsupported(error.to_owned())));
+                request.refuse(OrderError::Unsupported(error.to_owned()));
             }
             Some(request) = leavers.recv() => {
                 let _ = request.reply.send(Err("This node is not part of a swarm".to_owned()));

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use shoal_membership::{ClusterId, NodeId, PublicKey};
 use shoal_net::TrustSet;
-use shoal_runtime::Launch;
-use shoal_scheduler::peer::TaskStart;
+use shoal_runtime::Assignment;
 use shoal_scheduler::{
     file::SealedKeys,
-    peer::{Effect, Input, Ticket},
+    peer::{Effect, Input, TaskStart, Ticket},
     task::{FileId, ServiceId},
     view::ClusterView,
 };
@@ -139,13 +138,17 @@ impl Owner {
         }
     }
 
-    fn launch(&self, start: TaskStart, neighbours: Vec<(String, String)>) -> Launch {
+    fn launch(&self, start: TaskStart, neighbours: Vec<(String, String)>) -> Assignment {
         let me = self.peer.me();
         let launch = tasks::launch(start, me, &self.hostname, neighbours);
-        match self.peer.placement().0.nodes.get(&me) {
-            Some(own) => launch.with_node_labels(&own.labels),
-            None => launch,
-        }
+        let labels = self
+            .peer
+            .placement()
+            .0
+            .nodes
+            .get(&me)
+            .map(|own| own.labels.clone());
+        Assignment::new(launch, labels.unwrap_or_default())
     }
 
     fn trust(

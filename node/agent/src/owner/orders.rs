@@ -3,16 +3,37 @@
 use shoal_api::OrderRequest;
 use shoal_membership::Addresses;
 use shoal_scheduler::{
-    order::{Order, OrderError},
+    order::{Command, Order, OrderError, Receipt, WriteConcern},
     payload::TokenRecord,
     peer::Input,
     view::NodeStatus,
 };
+use tokio::sync::oneshot;
 
 use super::Owner;
 use crate::joining::join_tokens;
 
 impl Owner {
+    pub(super) fn command(
+        &mut self,
+        command: Command,
+        concern: Option<WriteConcern>,
+        reply: oneshot::Sender<Result<Receipt, OrderError>>,
+    ) {
+        if let Command::Order(order) = command {
+            return self.order(OrderRequest {
+                order,
+                concern,
+                reply,
+            });
+        }
+        let ticket = self.new_ticket();
+        self.waiting.orders.insert(ticket, (reply, None));
+        self.peer
+            .submit(ticket, command, concern.unwrap_or(self.concern));
+        self.input(Input::Tick);
+    }
+
     pub(super) fn order(&mut self, request: OrderRequest) {
         let ticket = self.new_ticket();
         let OrderRequest {

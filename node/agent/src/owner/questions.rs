@@ -1,7 +1,7 @@
 //! Answers the questions of the API that the view alone does not answer.
 
-use shoal_api::Question;
-use shoal_scheduler::{registry::Entry, spec::Availability};
+use shoal_api::{AgentRequest, Question};
+use shoal_scheduler::{order::OrderError, registry::Entry, spec::Availability};
 use tokio::sync::oneshot::Sender;
 
 use super::Owner;
@@ -37,22 +37,11 @@ impl Owner {
                     )
                 });
             }
-            Question::Volumes { reply } => {
-                let (known, moves) = (self.peer.volumes(), self.peer.moves());
-                send(
-                    reply,
-                    Ok(volumes::answer(&view, self.peer.registry(), &known, &moves)),
-                );
-            }
-            Question::Data {
-                service,
-                slot,
-                reply,
-            } => {
-                let (data, moves) = (self.peer.data_of(service, slot), self.peer.moves());
-                send(reply, Ok(volumes::of_slot((service, slot), data, &moves)));
-            }
-
+            // This agent's API sends these as typed requests.
+            Question::Volumes { reply }
+            | Question::Data { reply, .. }
+            | Question::Orders { reply }
+            | Question::Drain { reply, .. } => send(reply, Err(unknown())),
             Question::Voters { reply } => {
                 send(reply, Ok(voters::answer(self.peer.voters().as_ref())))
             }
@@ -81,10 +70,6 @@ impl Owner {
                     order.map(|order| (order.node, audit::person(&view.people.grants, &order))),
                 );
             }
-            Question::Orders { reply } => {
-                let registry = self.peer.registry().clone();
-                later(reply, move || Ok(audit::answer(&view, &registry)));
-            }
             Question::RegistrySize { reply } => {
                 let all = self.peer.registry();
                 send(reply, (all.entries().count(), all.tombstones().count()));
@@ -94,14 +79,44 @@ impl Owner {
                 later(reply, move || Ok(serde_json::json!(page)));
             }
             Question::DryRun { orders, reply } => send(reply, self.peer.dry_run(orders)),
-            Question::Drain { node, reply } => {
-                let movable = self.peer.movable_from(node);
+        }
+    }
+
+    pub(super) fn answer_request(&mut self, request: AgentRequest) {
+        let view = self.view.borrow().clone();
+        match request {
+            AgentRequest::Command(command, concern, reply) => {
+                self.command(*command, concern, reply)
+            }
+            AgentRequest::Volumes(reply) => {
+                let (known, moves) = (self.peer.volumes(), self.peer.moves());
+                send(
+                    reply,
+                    Ok(volumes::answer(&view, self.peer.registry(), &known, &moves)),
+                );
+            }
+            AgentRequest::Data(slot, reply) => {
+                let (data, moves) = (self.peer.data_of(slot.0, slot.1), self.peer.moves());
+                send(reply, Ok(volumes::of_slot(slot, data, &moves)));
+            }
+            AgentRequest::Orders(reply) => {
+                let registry = self.peer.registry().clone();
+                later(reply, move || Ok(audit::answer(&view, &registry)));
+            }
+            AgentRequest::Drain(node, reply) => {
+                let ((input, plan), movable) =
+                    (self.peer.placement(), self.peer.movable_from(node));
                 later(reply, move || {
                     Ok(draining::answer(&input, &plan, node, &movable))
                 });
             }
+            other => other.refuse(unknown()),
         }
     }
+}
+
+fn unknown() -> OrderError {
+    OrderError::Unsupported("this agent does not know the request".to_owned())
 }
 
 fn send<T>(reply: Sender<T>, answer: T) {

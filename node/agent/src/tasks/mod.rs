@@ -14,7 +14,7 @@ use shoal_host::boot_time;
 use shoal_membership::NodeId;
 use shoal_net::balancer::TaskAddresses;
 use shoal_runtime as runtime;
-use shoal_runtime::{Change, Fence, Launch, Live, LogLines, LogOptions, Runtime};
+use shoal_runtime::{Assignment, Change, Fence, Launch, Live, LogLines, LogOptions, Runtime};
 use shoal_scheduler::{
     peer::{Adopted, TaskChange, TaskStart},
     task::{TaskId, TaskReport, TaskState},
@@ -49,15 +49,15 @@ impl Runtimes {
         taker.or_else(|| self.all.first()).map(AsRef::as_ref)
     }
 
-    pub(super) fn prepare(&self, launch: Launch) {
+    pub(super) fn prepare(&self, launch: Assignment) {
         if let Some(runtime) = self.for_task(&launch) {
-            runtime.prepare(launch);
+            runtime.prepare_assigned(launch);
         }
     }
 
-    pub(super) fn start(&self, launch: Launch) {
+    pub(super) fn start(&self, launch: Assignment) {
         if let Some(runtime) = self.for_task(&launch) {
-            runtime.start(launch);
+            runtime.start_assigned(launch);
         }
     }
 

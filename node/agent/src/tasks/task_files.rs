@@ -3,7 +3,7 @@
 
 use shoal_host::architecture;
 use shoal_runtime::{
-    Launch,
+    Assignment,
     files::{OpenFile, PlacedFiles, TaskFilesFolder},
     template::Template,
 };
@@ -24,7 +24,7 @@ impl TaskFiles {
     }
 
     /// Puts the files of a task in their places.
-    pub(crate) fn place(&self, launch: &Launch, files: Vec<TaskFile>) -> PlacedFiles {
+    pub(crate) fn place(&self, launch: &Assignment, files: Vec<TaskFile>) -> PlacedFiles {
         let opened: Result<Vec<OpenFile>, String> =
             files.iter().map(|file| self.open(file)).collect();
         let filled_in = opened.and_then(|opened| fill_in(launch, &files, opened));
@@ -50,7 +50,7 @@ impl TaskFiles {
 
 /// Fills in the files that are templates.
 fn fill_in(
-    launch: &Launch,
+    launch: &Assignment,
     files: &[TaskFile],
     mut opened: Vec<OpenFile>,
 ) -> Result<Vec<OpenFile>, String> {
@@ -64,7 +64,7 @@ fn fill_in(
         let (kind, name) = (file.kind, &file.name);
         let text = std::str::from_utf8(&opened[at].value)
             .map_err(|_| format!("{kind} {name} is a template, but it is not UTF-8 text"))?;
-        let template = Template::new(launch, &architecture).with_files(&opened);
+        let template = Template::of(launch, &architecture).with_files(&opened);
         // The error of a secret must not contain any part of its value.
         let value = template.expand(text).map_err(|error| match kind {
             shoal_scheduler::spec::FileKind::Secret => {

@@ -8,14 +8,14 @@ use std::{
     time::Duration,
 };
 
-use shoal_runtime::Launch;
+use shoal_runtime::Assignment;
 use shoal_scheduler::{file::TaskFile, task::TaskId};
 
 use super::{Runtimes, task_files::TaskFiles};
 
 enum Request {
-    Prepare(Box<Launch>),
-    Start(Box<Launch>, Vec<TaskFile>),
+    Prepare(Box<Assignment>),
+    Start(Box<Assignment>, Vec<TaskFile>),
     Stop(TaskId),
     Remove(TaskId),
     Clear(TaskId),
@@ -60,12 +60,12 @@ impl TaskThread {
     }
 
     /// Prepares a task that will start later.
-    pub(crate) fn prepare(&self, launch: Launch) {
+    pub(crate) fn prepare(&self, launch: Assignment) {
         self.send(Request::Prepare(Box::new(launch)));
     }
 
     /// Places the secrets and configs of a task, and starts it.
-    pub(crate) fn launch(&self, launch: Launch, files: Vec<TaskFile>) {
+    pub(crate) fn launch(&self, launch: Assignment, files: Vec<TaskFile>) {
         self.send(Request::Start(Box::new(launch), files));
     }
 

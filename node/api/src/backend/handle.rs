@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeSet,
     net::SocketAddr,
+    ops::{Deref, DerefMut},
     path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
 };
@@ -24,15 +25,48 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
     desk::Desk, feed::Feed, history::History, log_source::LogSource, other_nodes::OtherNodes,
-    person::Person, reach::Reach, site_tasks::SiteTasks, standing_token::StandingToken,
-    volume_source::VolumeSource,
+    person::Person, reach::Reach, requests::AgentRequest, site_tasks::SiteTasks,
+    standing_token::StandingToken, volume_source::VolumeSource,
 };
 use crate::{http::version::ApiVersion, monitor::Monitor};
 
 /// Makes a link that signs a browser in, and describes it as JSON. The error says why the page is not served.
 pub type NewLink = Arc<dyn Fn() -> Result<serde_json::Value, String> + Send + Sync>;
 
-/// Everything that request handlers need. Cheap to clone.
+/// Everything that request handlers need. Cheap to clone. [`Handle`] can't get further fields, so these are here.
+#[derive(Clone)]
+pub struct AgentHandle {
+    pub(crate) parts: Handle,
+    /// `None`: the agent knows only the channels of `parts`.
+    pub(crate) requests: Option<mpsc::Sender<AgentRequest>>,
+}
+
+impl AgentHandle {
+    /// The connection to an agent that reads this channel.
+    #[must_use]
+    pub fn new(parts: Handle, requests: mpsc::Sender<AgentRequest>) -> Self {
+        Self {
+            parts,
+            requests: Some(requests),
+        }
+    }
+}
+
+impl Deref for AgentHandle {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.parts
+    }
+}
+
+impl DerefMut for AgentHandle {
+    fn deref_mut(&mut self) -> &mut Handle {
+        &mut self.parts
+    }
+}
+
+/// Most parts of an [`AgentHandle`].
 #[derive(Clone)]
 pub struct Handle {
     /// The cluster as this node knows it now.

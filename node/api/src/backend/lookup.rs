@@ -11,7 +11,7 @@ use shoal_scheduler::{
     view::{ClusterView, FileView, NetworkView, NodeStatus, NodeView, ServiceView, utc},
 };
 
-use crate::{backend::handle::Handle, http::error::ApiError};
+use crate::{backend::handle::AgentHandle, http::error::ApiError};
 
 /// Length of the ids in the docker client's lists.
 const SHORT_ID: usize = 12;
@@ -40,7 +40,7 @@ pub(crate) fn service<'a>(
 
 /// Finds a service by id or name in the current view, and returns its id.
 pub(crate) fn service_id(
-    handle: &Handle,
+    handle: &AgentHandle,
     wanted: &str,
     purpose: Purpose,
 ) -> Result<ServiceId, ApiError> {

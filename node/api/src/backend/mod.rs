@@ -11,6 +11,7 @@ pub(crate) mod orders;
 pub(crate) mod other_nodes;
 pub(crate) mod person;
 pub(crate) mod reach;
+pub(crate) mod requests;
 pub(crate) mod site_tasks;
 pub(crate) mod standing_token;
 pub(crate) mod volume_source;

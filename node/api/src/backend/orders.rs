@@ -6,8 +6,9 @@ use axum::{
     extract::FromRequestParts,
     http::{HeaderMap, HeaderValue, request::Parts},
 };
+use serde::{Serialize, de::DeserializeOwned};
 use shoal_scheduler::{
-    order::{Order, OrderError, Receipt, WriteConcern},
+    order::{Command, Order, OrderError, Receipt, WriteConcern},
     view::ClusterView,
 };
 use tokio::{
@@ -16,8 +17,9 @@ use tokio::{
 };
 
 use super::{
-    handle::{Answer, Handle, OrderRequest, Question},
+    handle::{AgentHandle, Answer, Question},
     person::Person,
+    requests::{AgentRequest, Reply},
 };
 use crate::http::{error::ApiError, query::Parameters};
 
@@ -55,21 +57,34 @@ impl<S: Sync> FromRequestParts<S> for Concern {
 
 /// Sends an order, and waits until it is carried out. If a person gives it, the person may have to sign it.
 pub(crate) async fn carry_out(
-    handle: &Handle,
+    handle: &AgentHandle,
     order: Order,
     concern: Concern,
 ) -> Result<Receipt, ApiError> {
     let Some(person) = &handle.person else {
-        return send(handle, order, concern.0).await;
+        return send(handle, Command::Order(order), concern.0).await;
     };
     let view = handle.view.borrow().clone();
     if let Some(network) = person.network_before(&view, &order) {
-        match send_signed(handle, person, person.order(&view, network), concern.0).await {
+        match send_signed(
+            handle,
+            person,
+            Command::Order(person.order(&view, network)),
+            concern.0,
+        )
+        .await
+        {
             Ok(_) | Err(ApiError::Order(OrderError::NetworkTaken(_))) => {}
             Err(error) => return Err(error),
         }
     }
-    let mut receipt = send_signed(handle, person, person.order(&view, order), concern.0).await?;
+    let mut receipt = send_signed(
+        handle,
+        person,
+        Command::Order(person.order(&view, order)),
+        concern.0,
+    )
+    .await?;
     receipt
         .warnings
         .iter_mut()
@@ -77,10 +92,30 @@ pub(crate) async fn carry_out(
     Ok(receipt)
 }
 
+/// Like [`carry_out`], for a command that names no object of a namespace.
+pub(crate) async fn submit(
+    handle: &AgentHandle,
+    command: Command,
+    concern: Concern,
+) -> Result<Receipt, ApiError> {
+    match &handle.person {
+        Some(person) => {
+            send_signed(
+                handle,
+                person,
+                Command::By(person.id, Box::new(command)),
+                concern.0,
+            )
+            .await
+        }
+        None => send(handle, command, concern.0).await,
+    }
+}
+
 async fn send_signed(
-    handle: &Handle,
+    handle: &AgentHandle,
     person: &Person,
-    order: Order,
+    order: Command,
     concern: Option<WriteConcern>,
 ) -> Result<Receipt, ApiError> {
     for _ in 0..SIGNATURES_MAX {
@@ -88,7 +123,7 @@ async fn send_signed(
             Err(ApiError::Order(OrderError::NeedsSignature(drafted))) => drafted,
             result => return result,
         };
-        match send(handle, person.sign(drafted).await?, concern).await {
+        match send(handle, Command::Order(person.sign(drafted).await?), concern).await {
             Err(ApiError::Order(OrderError::StaleDraft)) => {}
             result => return result,
         }
@@ -97,26 +132,18 @@ async fn send_signed(
 }
 
 async fn send(
-    handle: &Handle,
-    order: Order,
+    handle: &AgentHandle,
+    order: Command,
     concern: Option<WriteConcern>,
 ) -> Result<Receipt, ApiError> {
-    let (reply, outcome) = oneshot::channel();
-    enqueue(
-        &handle.orders,
-        OrderRequest {
-            order,
-            concern,
-            reply,
-        },
-    )
-    .await?;
-    Ok(answer(outcome).await??)
+    handle
+        .request_for_all(|reply| AgentRequest::Command(Box::new(order), concern, reply))
+        .await
 }
 
 /// Sends a question, and waits for the answer. A person in a namespace gets only the part about that namespace.
 pub(crate) async fn ask(
-    handle: &Handle,
+    handle: &AgentHandle,
     question: impl FnOnce(oneshot::Sender<Answer>) -> Question,
 ) -> Result<serde_json::Value, ApiError> {
     let mut answer = ask_for_all(handle, question).await?;
@@ -128,7 +155,7 @@ pub(crate) async fn ask(
 
 /// Like [`ask`], but the answer is about all namespaces.
 pub(crate) async fn ask_for_all(
-    handle: &Handle,
+    handle: &AgentHandle,
     question: impl FnOnce(oneshot::Sender<Answer>) -> Question,
 ) -> Result<serde_json::Value, ApiError> {
     let (reply, outcome) = oneshot::channel();
@@ -139,7 +166,7 @@ pub(crate) async fn ask_for_all(
 /// Asks whether the cluster would accept these orders, one after another. Each has the name of its object, for errors.
 /// Returns the warnings that the orders would cause.
 pub(crate) async fn dry_run(
-    handle: &Handle,
+    handle: &AgentHandle,
     mut orders: Vec<(String, Order)>,
 ) -> Result<Vec<String>, ApiError> {
     if let Some(person) = &handle.person {
@@ -186,7 +213,7 @@ pub(crate) async fn answer<T>(outcome: oneshot::Receiver<T>) -> Result<T, ApiErr
 
 /// Waits until the view shows the effect of an order, so that clients can read what they just wrote. Gives up after a
 /// second, because another order may have undone the effect already.
-pub(crate) async fn until_seen(handle: &Handle, shows: impl FnMut(&Arc<ClusterView>) -> bool) {
+pub(crate) async fn until_seen(handle: &AgentHandle, shows: impl FnMut(&Arc<ClusterView>) -> bool) {
     if !is_seen_within(VIEW_TIME_MAX, handle, shows).await {
         tracing::debug!("an order was carried out, but the view does not show its effect");
     }
@@ -195,7 +222,7 @@ pub(crate) async fn until_seen(handle: &Handle, shows: impl FnMut(&Arc<ClusterVi
 /// Waits until `shows` returns true for the view. Returns false if that takes longer than `limit`.
 pub(crate) async fn is_seen_within(
     limit: Duration,
-    handle: &Handle,
+    handle: &AgentHandle,
     shows: impl FnMut(&Arc<ClusterView>) -> bool,
 ) -> bool {
     let mut view = handle.view.clone();
@@ -212,4 +239,34 @@ pub(crate) fn receipt_headers(receipt: &Receipt) -> HeaderMap {
         }
     }
     headers
+}
+
+impl AgentHandle {
+    /// Sends a request, and waits for the answer. A person in a namespace gets only the part about that namespace.
+    pub(crate) async fn request<T: Serialize + DeserializeOwned>(
+        &self,
+        request: impl FnOnce(Reply<T>) -> AgentRequest,
+    ) -> Result<T, ApiError> {
+        let whole = self.request_for_all(request).await?;
+        let Some(person) = self.person.as_ref().filter(|one| one.namespace().is_some()) else {
+            return Ok(whole);
+        };
+        // Any text in the answer may have a full name.
+        let mut shown = serde_json::json!(whole);
+        person.show(&mut shown);
+        serde_json::from_value(shown).map_err(|error| ApiError::Unavailable(error.to_string()))
+    }
+
+    /// Like [`Self::request`], but the answer is about all namespaces.
+    pub(crate) async fn request_for_all<T>(
+        &self,
+        request: impl FnOnce(Reply<T>) -> AgentRequest,
+    ) -> Result<T, ApiError> {
+        let (reply, outcome) = oneshot::channel();
+        match &self.requests {
+            Some(queue) => enqueue(queue, request(reply)).await?,
+            None => Box::pin(self.request_by_parts(request(reply))).await?,
+        }
+        Ok(answer(outcome).await??)
+    }
 }

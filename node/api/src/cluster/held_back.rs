@@ -12,14 +12,14 @@ use shoal_scheduler::{order::Order, view::HeldBack};
 
 use crate::{
     backend::{
-        handle::Handle,
+        handle::AgentHandle,
         orders::{Concern, carry_out, receipt_headers},
     },
     http::{body, date::rfc3339, error::ApiError, query::Parameters},
 };
 
 /// `GET /shoal/v1/held-back`
-pub(crate) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn list(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     body::json(&view.held_back.iter().map(change_object).collect::<Vec<_>>())
 }
@@ -38,7 +38,7 @@ fn change_object(change: &HeldBack) -> HeldChange {
 /// `POST /shoal/v1/held-back?accept=&ids=`: accepts the changes with these ids if `accept` is true, and drops them
 /// otherwise. Without `ids`, this applies to all changes that are held back.
 pub(crate) async fn settle(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {

@@ -14,7 +14,7 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    backend::handle::{Handle, NodeState},
+    backend::handle::{AgentHandle, NodeState},
     http::{body::json, date::rfc3339, error::ApiError},
 };
 
@@ -22,7 +22,7 @@ use crate::{
 const MANAGERS_SHOWN_MAX: usize = 50;
 
 /// `GET /info`
-pub(crate) async fn info(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn info(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let agent = &handle.agent;
     let unknown = NodeFacts::default();

@@ -26,7 +26,7 @@ use tokio::{sync::oneshot, time::timeout};
 use super::{swarm, swarm::NO_LOCK, swarm_address};
 use crate::{
     backend::{
-        handle::{EnterRequest, Handle, NodeState},
+        handle::{AgentHandle, EnterRequest, NodeState},
         orders::{Concern, carry_out, enqueue, is_seen_within, until_seen},
     },
     http::{body, body::JsonText, error::ApiError},
@@ -76,7 +76,7 @@ struct JoinRequest {
 
 /// `POST /swarm/init`: creates a cluster with this node alone. Answers with the node's id.
 pub(crate) async fn init(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let request: InitRequest = swarm::read(&text)?;
@@ -127,7 +127,7 @@ pub(crate) async fn init(
 
 /// `POST /swarm/join`
 pub(crate) async fn join(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let request: JoinRequest = swarm::read(&text)?;
@@ -178,7 +178,7 @@ pub(crate) async fn join(
 
 /// Waits until this node knows what its cluster runs, or that it is in none. Gives up after [`MEET_TIME_MAX`], because
 /// the node goes on learning by itself.
-async fn until_known(handle: &Handle) {
+async fn until_known(handle: &AgentHandle) {
     let mut state = handle.state.clone();
     let known = state.wait_for(NodeState::is_known);
     let _ = timeout(MEET_TIME_MAX, known).await;
@@ -190,7 +190,7 @@ fn unsupported(why: &str) -> ApiError {
 
 /// Refuses a node that is in a cluster already. A newly installed node is alone in a cluster of its own, which does not
 /// count until somebody uses it.
-async fn must_be_free(handle: &Handle) -> Result<(), ApiError> {
+async fn must_be_free(handle: &AgentHandle) -> Result<(), ApiError> {
     let removal = handle.reach.borrow().removal();
     if let Some(advice) = removal {
         return Err(ApiError::Unavailable(advice.to_owned()));
@@ -231,7 +231,7 @@ fn new_spec(request: &InitRequest) -> Result<ClusterSpec, ApiError> {
 
 /// Refuses a listen address other than the agent's: the user may want to keep other networks out. An unspecified address
 /// such as `0.0.0.0` is accepted, and so is any port, because other nodes learn the agent's port from the join token.
-fn check_listen_address(handle: &Handle, listen: Option<&str>) -> Result<(), ApiError> {
+fn check_listen_address(handle: &AgentHandle, listen: Option<&str>) -> Result<(), ApiError> {
     let own = handle.agent.listen;
     let Some(listen) = listen.filter(|text| !text.is_empty()) else {
         return Ok(());
@@ -258,7 +258,7 @@ fn note_data_path(address: Option<&str>) {
 }
 
 /// Reads the value of `--advertise-addr`.
-fn advertised(handle: &Handle, text: Option<&str>) -> Result<Option<Advertise>, ApiError> {
+fn advertised(handle: &AgentHandle, text: Option<&str>) -> Result<Option<Advertise>, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
@@ -268,7 +268,7 @@ fn advertised(handle: &Handle, text: Option<&str>) -> Result<Option<Advertise>, 
 }
 
 async fn enter(
-    handle: &Handle,
+    handle: &AgentHandle,
     token: Option<JoinToken>,
     advertise: Option<Advertise>,
     availability: Availability,
@@ -295,7 +295,8 @@ async fn enter(
 
 /// Handles `--join` on a node that is already in another cluster. Like `shoal join`, the node moves only if nobody has
 /// used its own cluster yet.
-pub async fn join_as_started(handle: Handle, token: JoinToken) {
+pub async fn join_as_started(handle: impl Into<AgentHandle>, token: JoinToken) {
+    let handle: AgentHandle = handle.into();
     let joined = enter(&handle, Some(token), None, Availability::Active).await;
     if let Err(error) = joined {
         tracing::error!(%error, "--join is ignored: this node stays in its cluster");
@@ -304,7 +305,8 @@ pub async fn join_as_started(handle: Handle, token: JoinToken) {
 
 /// Sets the availability of a node that has moved into another cluster. No request waits for this, so errors are
 /// logged.
-pub async fn begin_as(handle: Handle, availability: Availability) {
+pub async fn begin_as(handle: impl Into<AgentHandle>, availability: Availability) {
+    let handle: AgentHandle = handle.into();
     if let Err(error) = set_availability(&handle, availability).await {
         tracing::error!(%error, ?availability, "can't set the availability of this node in the cluster that it has joined: set it with shoal node update");
     }
@@ -312,7 +314,10 @@ pub async fn begin_as(handle: Handle, availability: Availability) {
 
 /// Sets this node's `--availability` right after it has joined, before it gets many tasks. Does nothing for `active`,
 /// which is the default.
-async fn set_availability(handle: &Handle, availability: Availability) -> Result<(), ApiError> {
+async fn set_availability(
+    handle: &AgentHandle,
+    availability: Availability,
+) -> Result<(), ApiError> {
     if availability == Availability::Active {
         return Ok(());
     }

@@ -10,15 +10,15 @@ use shoal_host::entropy;
 use shoal_membership::NodeId;
 use shoal_net::{JoinToken, token::MAX_TOKEN_ENTRIES};
 use shoal_scheduler::{
-    order::{Order, Receipt},
+    order::{Command, Order, Receipt},
     payload::TokenRecord,
     view::{ClusterView, NodeStatus, NodeView},
 };
 
 use crate::{
     backend::{
-        handle::Handle,
-        orders::{Concern, carry_out, until_seen},
+        handle::AgentHandle,
+        orders::{Concern, carry_out, submit, until_seen},
     },
     http::error::ApiError,
 };
@@ -27,7 +27,7 @@ use crate::{
 const PINS_MAX: usize = 4;
 
 /// Returns the text of this node's token. Creates a token if there is no valid one.
-pub(crate) async fn standing(handle: &Handle) -> Result<String, ApiError> {
+pub(crate) async fn standing(handle: &AgentHandle) -> Result<String, ApiError> {
     let _turn = handle.standing.turn().await;
     let view = handle.view.borrow().clone();
     let is_good = |token: &JoinToken| {
@@ -57,7 +57,7 @@ pub(crate) async fn standing(handle: &Handle) -> Result<String, ApiError> {
 
 /// Creates a token whose machines join this zone. The id in the receipt is the token's text.
 pub(crate) async fn for_zone(
-    handle: &Handle,
+    handle: &AgentHandle,
     zone: &str,
     ttl: Option<Duration>,
     uses: u32,
@@ -79,9 +79,13 @@ pub(crate) async fn for_zone(
         is_standing: false,
         is_expired: false,
     };
-    let receipt = carry_out(
+    let receipt = submit(
         handle,
-        Order::add_zone_token(&token.name(), record, zone),
+        Command::AddZoneToken {
+            id: token.name(),
+            record,
+            zone: zone.to_owned(),
+        },
         concern,
     )
     .await?;

@@ -13,8 +13,9 @@ use shoal_scheduler::{
 
 use super::node_object::{self, role};
 use crate::{
+    AgentRequest,
     backend::{
-        handle::{Handle, Question},
+        handle::{AgentHandle, Question},
         lookup,
         lookup::Purpose,
         orders::{Concern, ask, carry_out, receipt_headers, until_seen},
@@ -31,7 +32,7 @@ const FILTERS: [&str; 6] = ["id", "name", "label", "node.label", "role", "member
 
 /// `GET /nodes`
 pub(crate) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let filters = Filters::read(&parameters, &FILTERS)?;
@@ -66,7 +67,7 @@ fn matches(node: &NodeView, filters: &Filters) -> bool {
 
 /// `GET /nodes/{id}`
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
 ) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
@@ -77,7 +78,7 @@ pub(crate) async fn inspect(
 
 /// `POST /nodes/{id}/update?version=`
 pub(crate) async fn update(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
     concern: Concern,
@@ -115,7 +116,7 @@ pub(crate) async fn update(
 
 /// `POST /shoal/v1/plan/nodes/{id}`: what a new spec of the node would start, stop and move.
 pub(crate) async fn plan(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
@@ -133,7 +134,7 @@ pub(crate) async fn plan(
 }
 
 /// Names the tasks that will stop because no other node can run them. Empty if the new spec does not drain the node.
-async fn warnings_of_drain(handle: &Handle, node: NodeId, spec: &NodeSpec) -> Vec<String> {
+async fn warnings_of_drain(handle: &AgentHandle, node: NodeId, spec: &NodeSpec) -> Vec<String> {
     let is_drained = |view: &ClusterView| {
         let known = view.nodes.get(&node);
         known.is_some_and(|node| node.spec.availability == Availability::Drain)
@@ -142,14 +143,15 @@ async fn warnings_of_drain(handle: &Handle, node: NodeId, spec: &NodeSpec) -> Ve
         return Vec::new();
     }
     // If there is no answer, the node is drained without warnings.
-    let warnings = ask(handle, |reply| Question::Drain { node, reply }).await;
-    let warnings = warnings.ok().map(serde_json::from_value);
-    warnings.and_then(Result::ok).unwrap_or_default()
+    handle
+        .request(|reply| AgentRequest::Drain(node, reply))
+        .await
+        .unwrap_or_default()
 }
 
 /// `DELETE /nodes/{id}?force=&stolen=`
 pub(crate) async fn remove(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
     concern: Concern,
@@ -167,7 +169,7 @@ pub(crate) async fn remove(
 }
 
 /// Finds the node to remove. If several nodes have this name, and exactly one of them is down, finds that node.
-fn find_to_remove(handle: &Handle, id: &str) -> Result<NodeId, ApiError> {
+fn find_to_remove(handle: &AgentHandle, id: &str) -> Result<NodeId, ApiError> {
     let ambiguous = match find(handle, id) {
         Err(error @ ApiError::Ambiguous { .. }) => error,
         found => return found,
@@ -181,7 +183,7 @@ fn find_to_remove(handle: &Handle, id: &str) -> Result<NodeId, ApiError> {
     }
 }
 
-fn find(handle: &Handle, id: &str) -> Result<NodeId, ApiError> {
+fn find(handle: &AgentHandle, id: &str) -> Result<NodeId, ApiError> {
     let view = handle.view.borrow().clone();
     lookup::node(&view, id, Purpose::Write).map(|node| node.id)
 }

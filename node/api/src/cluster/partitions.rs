@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use shoal_scheduler::view::PartitionReport;
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{body, date::rfc3339, error::ApiError},
 };
 
 /// `GET /shoal/v1/partitions`
-pub(crate) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn list(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let reports = view.partitions.iter();
     body::json(&reports.map(|one| report_object(one)).collect::<Vec<_>>())

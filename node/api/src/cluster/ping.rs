@@ -6,10 +6,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-use crate::backend::handle::{Handle, NodeState};
+use crate::backend::handle::{AgentHandle, NodeState};
 
 /// `GET /_ping` and, without the body, `HEAD /_ping`.
-pub(crate) async fn ping(State(handle): State<Handle>) -> Response {
+pub(crate) async fn ping(State(handle): State<AgentHandle>) -> Response {
     let view = handle.view.borrow().clone();
     let this = view.nodes.get(&view.this_node);
     let state = match *handle.state.borrow() {

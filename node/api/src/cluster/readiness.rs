@@ -15,7 +15,7 @@ use axum::{
 use tokio::time::timeout;
 
 use crate::{
-    backend::handle::{Handle, NodeState},
+    backend::handle::{AgentHandle, NodeState},
     http::{error::ApiError, query::is_below},
 };
 
@@ -45,7 +45,7 @@ const NO_PART: &str = "This node is not part of a swarm";
 
 /// Delays a request about the cluster until this node knows it. Refuses the request if the node is in no cluster.
 pub(crate) async fn until_known(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     request: Request,
     next: Next,
 ) -> Response {

@@ -19,7 +19,7 @@ use shoal_scheduler::{
 
 use crate::{
     backend::{
-        handle::{Handle, Question},
+        handle::{AgentHandle, Question},
         lookup,
         lookup::Purpose,
         orders::{Concern, ask, carry_out, receipt_headers, until_seen},
@@ -40,7 +40,7 @@ const TOKEN_USES_DEFAULT: u32 = 1;
 const PAIRS_MAX: usize = 50;
 
 /// `GET /shoal/v1/cluster`
-pub(crate) async fn cluster(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn cluster(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let with = |status| {
         view.nodes
@@ -79,7 +79,7 @@ fn pair_object(view: &ClusterView, pair: &SeparatedPair) -> PairApart {
 }
 
 /// `GET /shoal/v1/traffic`: the traffic that this node has proxied for each service since its agent started.
-pub(crate) async fn traffic(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn traffic(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     let services = view.services.values();
     let named = services.map(|service| (service.id, service.spec.name.clone()));
@@ -88,7 +88,10 @@ pub(crate) async fn traffic(State(handle): State<Handle>) -> Result<Response, Ap
 
 /// `GET /shoal/v1/sites/{service}`: tries to connect to the tasks that answer the service's websites. The answer is a
 /// list of sentences for people. It is empty if a task accepts the connection.
-pub(crate) async fn sites(State(handle): State<Handle>, Id(id): Id) -> Result<Response, ApiError> {
+pub(crate) async fn sites(
+    State(handle): State<AgentHandle>,
+    Id(id): Id,
+) -> Result<Response, ApiError> {
     let service = lookup::service_id(&handle, &id, Purpose::Read)?;
     let port = handle.site_tasks.unanswered_port(service).await;
     let view = handle.view.borrow().clone();
@@ -116,7 +119,7 @@ fn unanswered(port: u16, spec: &ServiceSpec) -> Option<String> {
 }
 
 /// `GET /shoal/v1/tokens`
-pub(crate) async fn tokens(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn tokens(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     // An agent that is still joining has no tokens, and answers no question.
     let mut zones = match view.tokens.is_empty() {
@@ -150,7 +153,7 @@ fn token_object(token: &TokenView, zone: Option<String>) -> Token {
 /// `POST /shoal/v1/tokens?ttl=SECONDS&uses=N`. Without `ttl`, the token is valid for an hour; with 0, forever. Without
 /// `uses`, one machine may use it. With `zone=NAME`, its machines are in that zone.
 pub(crate) async fn create_token(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -197,7 +200,7 @@ fn has_id(text: &str, id: &str) -> bool {
 
 /// `DELETE /shoal/v1/tokens/{id}`
 pub(crate) async fn remove_token(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -206,14 +209,17 @@ pub(crate) async fn remove_token(
 }
 
 /// `GET /shoal/v1/why/{service}`
-pub(crate) async fn why(State(handle): State<Handle>, Id(id): Id) -> Result<Response, ApiError> {
+pub(crate) async fn why(
+    State(handle): State<AgentHandle>,
+    Id(id): Id,
+) -> Result<Response, ApiError> {
     let service = lookup::service_id(&handle, &id, Purpose::Read)?;
     explain(&handle, service, None).await
 }
 
 /// `GET /shoal/v1/why/{service}/{slot}`
 pub(crate) async fn why_slot(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Path((id, slot)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
     let service = lookup::service_id(&handle, &id, Purpose::Read)?;
@@ -222,7 +228,7 @@ pub(crate) async fn why_slot(
 }
 
 async fn explain(
-    handle: &Handle,
+    handle: &AgentHandle,
     service: ServiceId,
     slot: Option<Slot>,
 ) -> Result<Response, ApiError> {

@@ -18,7 +18,7 @@ use tokio::{sync::oneshot, time::timeout};
 use super::{info, join_token};
 use crate::{
     backend::{
-        handle::{Handle, LeaveRequest},
+        handle::{AgentHandle, LeaveRequest},
         orders::{Concern, carry_out, enqueue, receipt_headers, until_seen},
     },
     http::{
@@ -43,7 +43,7 @@ const SWARMS_POOL: (&str, u32) = ("10.0.0.0/8", 24);
 
 /// `GET /swarm`
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     read_only: Option<axum::Extension<ReadOnly>>,
 ) -> Result<Response, ApiError> {
     let is_locked = handle.view.borrow().people.grants.is_locked();
@@ -80,7 +80,7 @@ pub(crate) fn read<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, ApiE
 
 /// `POST /swarm/leave?force=`. Answers when the node has left.
 pub(crate) async fn leave(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<StatusCode, ApiError> {
     let (reply, left) = oneshot::channel();
@@ -96,7 +96,7 @@ pub(crate) async fn leave(
 
 /// `POST /swarm/update?version=&rotateWorkerToken=&rotateManagerToken=&rotateManagerUnlockKey=`
 pub(crate) async fn update(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
     JsonText(text): JsonText,

@@ -7,7 +7,7 @@ use bollard::models::{SystemVersion, SystemVersionComponents, SystemVersionPlatf
 use shoal_host::architecture;
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     containers::engine_proxy,
     http::{body::json, error::ApiError, query::ClientVersion, version::ApiVersion},
 };
@@ -17,7 +17,7 @@ const LANGUAGE: &str = concat!("none: Rust ", env!("CARGO_PKG_RUST_VERSION"));
 
 /// `GET /version`: the engine's answer, with Shoal as one more component. Without an engine, only Shoal's versions.
 pub(crate) async fn version(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     ClientVersion(client_version): ClientVersion,
 ) -> Result<Response, ApiError> {
     let own = own(&handle);
@@ -35,7 +35,7 @@ pub(crate) async fn version(
     })
 }
 
-fn own(handle: &Handle) -> SystemVersion {
+fn own(handle: &AgentHandle) -> SystemVersion {
     let agent = &handle.agent;
     let program = architecture::of_this_program();
     let architecture = architecture::family(&program);
@@ -61,7 +61,7 @@ fn own(handle: &Handle) -> SystemVersion {
     }
 }
 
-fn details(handle: &Handle, architecture: &str) -> HashMap<String, String> {
+fn details(handle: &AgentHandle, architecture: &str) -> HashMap<String, String> {
     let agent = &handle.agent;
     [
         ("ApiVersion", handle.newest_api().to_string()),

@@ -11,20 +11,20 @@ use shoal_scheduler::order::Order;
 
 use crate::{
     backend::{
-        handle::{Handle, Question},
+        handle::{AgentHandle, Question},
         orders::{Concern, ask, carry_out, receipt_headers},
     },
     http::{body, error::ApiError, query::Parameters},
 };
 
 /// `GET /shoal/v1/voters`
-pub(crate) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn list(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     body::json(&ask(&handle, |reply| Question::Voters { reply }).await?)
 }
 
 /// `POST /shoal/v1/voters/start[?force=]`: makes this node the only voter, because most of the others are gone.
 pub(crate) async fn start(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -34,7 +34,7 @@ pub(crate) async fn start(
 
 /// `POST /shoal/v1/voters/update?lease=MILLISECONDS`: changes how long leases last.
 pub(crate) async fn update(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -44,7 +44,7 @@ pub(crate) async fn update(
     order(&handle, Order::UpdateVoters { length }, concern).await
 }
 
-async fn order(handle: &Handle, order: Order, concern: Concern) -> Result<Response, ApiError> {
+async fn order(handle: &AgentHandle, order: Order, concern: Concern) -> Result<Response, ApiError> {
     let receipt = carry_out(handle, order, concern).await?;
     let answer = body::json(&Warnings {
         warnings: receipt.warnings.clone(),

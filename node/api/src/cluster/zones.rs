@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     backend::{
-        handle::Handle,
+        handle::AgentHandle,
         orders::{answer, enqueue},
     },
     http::{body, error::ApiError},
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// `GET /shoal/v1/zones`
-pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn zones(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let mut all = json!(Vec::from_iter(
         ask(&handle).await?.states.into_iter().map(object)
     ));
@@ -34,7 +34,7 @@ pub(crate) async fn zones(State(handle): State<Handle>) -> Result<Response, ApiE
     body::json(&zones)
 }
 
-pub(super) async fn ask(handle: &Handle) -> Result<Zones, ApiError> {
+pub(super) async fn ask(handle: &AgentHandle) -> Result<Zones, ApiError> {
     let (reply, outcome) = oneshot::channel();
     enqueue(&handle.monitor.zones, reply).await?;
     answer(outcome).await

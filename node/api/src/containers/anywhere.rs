@@ -27,13 +27,13 @@ use super::{
     raw_streams::RawStream,
 };
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{body, error::ApiError},
 };
 
 /// Passes a request on to another node, or to this node's own handlers.
 pub(crate) async fn route(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -54,7 +54,7 @@ pub(crate) async fn route(
 }
 
 /// The node that a request is for, and its path there. `None`: the request is for this node, as it is.
-async fn place(handle: &Handle, uri: Uri) -> Result<Option<(NodeId, Uri)>, ApiError> {
+async fn place(handle: &AgentHandle, uri: Uri) -> Result<Option<(NodeId, Uri)>, ApiError> {
     let parts: Vec<&str> = uri.path().splitn(4, '/').collect();
     let found = match parts[..] {
         ["", "containers", name, ..] => container_search::find(handle, name).await?,
@@ -79,7 +79,7 @@ async fn place(handle: &Handle, uri: Uri) -> Result<Option<(NodeId, Uri)>, ApiEr
 }
 
 async fn forward(
-    handle: &Handle,
+    handle: &AgentHandle,
     node: NodeId,
     mut request: Request,
 ) -> Result<Response, ApiError> {
@@ -160,7 +160,12 @@ async fn forward(
 }
 
 /// Returns an error for the client when a node is no longer up, or this agent stops.
-async fn cut_off(mut handle: Handle, node: NodeId, name: String, stop: Option<Stop>) -> String {
+async fn cut_off(
+    mut handle: AgentHandle,
+    node: NodeId,
+    name: String,
+    stop: Option<Stop>,
+) -> String {
     let stop = stop.map(|stop| stop.0).unwrap_or_default();
     let status = |view: &shoal_scheduler::view::ClusterView| {
         view.nodes

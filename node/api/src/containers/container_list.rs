@@ -19,7 +19,7 @@ use super::{
     engine_proxy,
 };
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{body, error::ApiError},
 };
 
@@ -27,7 +27,10 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// How many nodes are asked at the same time.
 const ASKED_MAX: usize = 64;
 
-pub(crate) async fn list(State(handle): State<Handle>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn list(
+    State(handle): State<AgentHandle>,
+    uri: Uri,
+) -> Result<Response, ApiError> {
     let (containers, warnings) = all(&handle, &uri).await;
     body::json(&Containers {
         containers,
@@ -36,7 +39,7 @@ pub(crate) async fn list(State(handle): State<Handle>, uri: Uri) -> Result<Respo
 }
 
 /// The containers, and warnings about machines whose containers are missing.
-pub(crate) async fn all(handle: &Handle, uri: &Uri) -> (Vec<Value>, Vec<String>) {
+pub(crate) async fn all(handle: &AgentHandle, uri: &Uri) -> (Vec<Value>, Vec<String>) {
     let view = handle.view.borrow().clone();
     let path = &format!("/containers/json?{}", uri.query().unwrap_or_default());
     let nodes: Vec<_> = view
@@ -80,7 +83,7 @@ pub(crate) async fn all(handle: &Handle, uri: &Uri) -> (Vec<Value>, Vec<String>)
     (containers, warnings)
 }
 
-async fn of_this_node(handle: &Handle, path: &str) -> Result<Value, String> {
+async fn of_this_node(handle: &AgentHandle, path: &str) -> Result<Value, String> {
     let mut request = Request::get(path)
         .body(Body::empty())
         .map_err(|error| error.to_string())?;

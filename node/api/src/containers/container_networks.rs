@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::{engine_proxy, engine_proxy::Head};
 use crate::{
-    backend::{handle::Handle, lookup, lookup::Purpose},
+    backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{body::RawText, error::ApiError, query::Id},
 };
 
@@ -30,7 +30,7 @@ const OPEN_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `POST /containers/create`
 pub(crate) async fn create(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     head: Head,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
@@ -47,7 +47,7 @@ pub(crate) async fn create(
 
 /// `POST /networks/{id}/connect`
 pub(crate) async fn connect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     head: Head,
     RawText(text): RawText,
@@ -71,7 +71,7 @@ pub(crate) async fn connect(
 
 /// `POST /networks/{id}/disconnect`
 pub(crate) async fn disconnect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     mut request: Request,
 ) -> Result<Response, ApiError> {
@@ -91,7 +91,7 @@ fn path_to(network: &LocalNetwork, action: &str) -> Result<Uri, ApiError> {
 
 /// Finds a shared network by its name or id. None if the cluster has no such network. The engine may still have a
 /// network with this name.
-fn shared(handle: &Handle, name: &str) -> Result<Option<NetworkView>, ApiError> {
+fn shared(handle: &AgentHandle, name: &str) -> Result<Option<NetworkView>, ApiError> {
     let view = handle.view.borrow().clone();
     match lookup::network(&view, name, Purpose::Write) {
         Ok(found) => Ok(Some(found.clone())),
@@ -102,7 +102,7 @@ fn shared(handle: &Handle, name: &str) -> Result<Option<NetworkView>, ApiError> 
 
 /// Returns a shared network as this node's engine has it. Creates it there if it is missing. Refuses a network that is
 /// not attachable.
-async fn local(handle: &Handle, network: &NetworkView) -> Result<LocalNetwork, ApiError> {
+async fn local(handle: &AgentHandle, network: &NetworkView) -> Result<LocalNetwork, ApiError> {
     let name = &network.spec.name;
     if !network.spec.attachable {
         return Err(ApiError::Forbidden(format!(
@@ -120,7 +120,7 @@ async fn local(handle: &Handle, network: &NetworkView) -> Result<LocalNetwork, A
 
 /// Prepares the body of a container's creation: replaces the names of shared networks by the engine's local ones, and
 /// sets the DNS servers. Returns false, and changes nothing, if the container is on no shared network.
-async fn use_local_networks(handle: &Handle, wanted: &mut Value) -> Result<bool, ApiError> {
+async fn use_local_networks(handle: &AgentHandle, wanted: &mut Value) -> Result<bool, ApiError> {
     correct_only(Some(&mut *wanted), &["HostConfig", "NetworkingConfig"]);
     let host = wanted.get_mut("HostConfig");
     correct_only(host, &["Dns", "NetworkMode"]);

@@ -21,7 +21,7 @@ use shoal_scheduler::{
 use tokio::time::timeout;
 
 use super::engine_proxy;
-use crate::{backend::handle::Handle, http::error::ApiError};
+use crate::{backend::handle::AgentHandle, http::error::ApiError};
 
 /// A request with this header is about the containers of the node that gets it.
 pub(crate) const HERE: &str = "shoal-this-node";
@@ -40,7 +40,7 @@ pub(crate) fn is_hexadecimal(text: &str) -> bool {
 
 /// The node and the id of a container. `None`: the name is for the local engine, as it is.
 pub(crate) async fn find(
-    handle: &Handle,
+    handle: &AgentHandle,
     wanted: &str,
 ) -> Result<Option<(NodeId, String)>, ApiError> {
     let view = handle.view.borrow().clone();
@@ -141,7 +141,7 @@ pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskV
 }
 
 async fn of_other_engines(
-    handle: &Handle,
+    handle: &AgentHandle,
     view: &ClusterView,
     wanted: &str,
 ) -> BTreeSet<(String, NodeId)> {
@@ -176,7 +176,11 @@ async fn of_other_engines(
 }
 
 /// Asks the API of another node about its own containers. The error is for users.
-pub(crate) async fn get_from(handle: &Handle, node: NodeId, path: &str) -> Result<Value, String> {
+pub(crate) async fn get_from(
+    handle: &AgentHandle,
+    node: NodeId,
+    path: &str,
+) -> Result<Value, String> {
     let request = Request::get(path)
         .header(header::HOST, "shoal")
         .header(HERE, "true")

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{raw_streams, raw_streams::RawStream};
 use crate::{
-    backend::{handle::Handle, other_nodes::Connection},
+    backend::{handle::AgentHandle, other_nodes::Connection},
     http::{body, error::ApiError, query::is_below, version::ApiVersion},
 };
 
@@ -59,7 +59,7 @@ pub(crate) struct Stop(pub(crate) CancellationToken);
 
 /// Handles all paths that have no other handler: forwards those of the engine, and refuses the rest.
 pub(crate) async fn pass(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     request: Request,
 ) -> Result<Response, ApiError> {
     match is_below(request.uri().path(), &ENGINE_PATHS) {
@@ -69,7 +69,10 @@ pub(crate) async fn pass(
 }
 
 /// Forwards a request to the engine, and returns the answer while it arrives.
-pub(crate) async fn forward(handle: &Handle, mut request: Request) -> Result<Response, ApiError> {
+pub(crate) async fn forward(
+    handle: &AgentHandle,
+    mut request: Request,
+) -> Result<Response, ApiError> {
     let version = request.extensions().get::<ApiVersion>().copied();
     let stop = request.extensions().get::<Stop>().cloned();
     let parts = Vec::from_iter(request.uri().path().split('/'));
@@ -129,7 +132,7 @@ pub(crate) async fn forward(handle: &Handle, mut request: Request) -> Result<Res
 /// Asks the engine for data that is merged with this node's own. None: there is no engine, it did not answer in time,
 /// or it refused.
 pub(crate) async fn ask<T: serde::de::DeserializeOwned>(
-    handle: &Handle,
+    handle: &AgentHandle,
     version: ApiVersion,
     path: &str,
 ) -> Option<T> {
@@ -154,7 +157,7 @@ fn for_merging(client: ApiVersion, newest: ApiVersion) -> ApiVersion {
 /// Sends a GET request to the engine, and returns the answer while it arrives. None: there is no engine, or it has not
 /// answered.
 pub(crate) async fn get(
-    handle: &Handle,
+    handle: &AgentHandle,
     version: ApiVersion,
     path: &str,
 ) -> Option<hyper::Response<hyper::body::Incoming>> {
@@ -188,7 +191,7 @@ impl Head {
     }
 }
 
-async fn connect(handle: &Handle) -> Option<UnixStream> {
+async fn connect(handle: &AgentHandle) -> Option<UnixStream> {
     let socket = handle.engine.socket()?;
     let connected = timeout(CONNECT_TIME_MAX, UnixStream::connect(socket)).await;
     connected.ok()?.ok()

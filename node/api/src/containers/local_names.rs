@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::engine_proxy;
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{error::ApiError, query::Parameters},
 };
 
@@ -36,7 +36,7 @@ struct NetworkNames {
 
 impl LocalNames {
     /// The shared networks that this node's engine has now.
-    pub(crate) fn of(handle: &Handle) -> Self {
+    pub(crate) fn of(handle: &AgentHandle) -> Self {
         let local = handle.engine.networks();
         let view = handle.view.borrow();
         let names = local.networks.values().filter_map(|network| {
@@ -105,7 +105,7 @@ impl LocalNames {
 
 /// `GET /containers/json`
 pub(crate) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     mut request: Request,
 ) -> Result<Response, ApiError> {
@@ -119,7 +119,7 @@ pub(crate) async fn list(
 
 /// `GET /containers/{id}/json`
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let answer = engine_proxy::forward(&handle, request).await?;

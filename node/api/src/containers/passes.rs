@@ -14,7 +14,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::access::Purpose;
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     containers::container_search::{HERE, get_from},
     http::{body, error::ApiError},
 };
@@ -36,7 +36,7 @@ fn is_only_looking(request: &Request) -> bool {
     is_harmless && request.method() == Method::GET && !path.contains('%') && !path.contains("..")
 }
 
-fn message(handle: &Handle, node: NodeId, challenge: &str, request: &Request) -> String {
+fn message(handle: &AgentHandle, node: NodeId, challenge: &str, request: &Request) -> String {
     let target = request
         .uri()
         .path_and_query()
@@ -51,13 +51,13 @@ fn message(handle: &Handle, node: NodeId, challenge: &str, request: &Request) ->
 }
 
 /// `GET /shoal/v1/challenge`
-pub(crate) async fn challenge(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn challenge(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     body::json(&handle.desk.new_challenge()?)
 }
 
 /// Adds a pass to a request for another node, if it needs one and its person can sign. Otherwise that node says what to do.
 pub(crate) async fn add(
-    handle: &Handle,
+    handle: &AgentHandle,
     node: NodeId,
     request: &mut Request,
 ) -> Result<(), ApiError> {
@@ -89,7 +89,10 @@ pub(crate) async fn add(
 }
 
 /// Checks a request of another node. Returns the person who has signed it. `None`: it needs no pass.
-pub(crate) fn check(handle: &Handle, request: &mut Request) -> Result<Option<Login>, ApiError> {
+pub(crate) fn check(
+    handle: &AgentHandle,
+    request: &mut Request,
+) -> Result<Option<Login>, ApiError> {
     // The request must not go on to a third node.
     request
         .headers_mut()

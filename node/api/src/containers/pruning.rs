@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 
 use super::engine_proxy;
 use crate::{
-    backend::handle::{Handle, NodeState},
+    backend::handle::{AgentHandle, NodeState},
     http::error::ApiError,
 };
 
@@ -19,7 +19,7 @@ static ALONE: Mutex<()> = Mutex::const_new(());
 
 /// Passes on all requests that have no handler.
 pub(crate) async fn pass(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (state, node) = (*handle.state.borrow(), handle.view.borrow().this_node);

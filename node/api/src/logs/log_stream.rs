@@ -21,7 +21,7 @@ use super::{
     log_request::{LOGS_MAX, LogRequest, Scope},
 };
 use crate::backend::{
-    handle::Handle,
+    handle::AgentHandle,
     log_source::{LogEvent, LogTarget, TaskLogLine},
 };
 
@@ -34,7 +34,11 @@ pub(crate) const LINES_WAITING_MAX: usize = 256;
 const POSITIONS_MAX: usize = 4_096;
 
 /// Reads the logs and sends them as frames. Dropping this future ends all reading.
-pub(crate) async fn send_all(handle: Handle, request: LogRequest, frames: mpsc::Sender<Bytes>) {
+pub(crate) async fn send_all(
+    handle: AgentHandle,
+    request: LogRequest,
+    frames: mpsc::Sender<Bytes>,
+) {
     let (lines, mut merged) = mpsc::channel(LINES_WAITING_MAX);
     let style = request.style;
     let reading = async move { read_all(&handle, request, lines).await };
@@ -49,7 +53,7 @@ pub(crate) async fn send_all(handle: Handle, request: LogRequest, frames: mpsc::
 }
 
 /// Reads all logs. When following, also those of tasks that start later.
-async fn read_all(handle: &Handle, request: LogRequest, lines: mpsc::Sender<TaskLogLine>) {
+async fn read_all(handle: &AgentHandle, request: LogRequest, lines: mpsc::Sender<TaskLogLine>) {
     let mut view = handle.view.clone();
     let now = view.borrow_and_update().clone();
     let mut opened = Opened::default();
@@ -119,7 +123,7 @@ impl Opened {
     /// Opens the logs of tasks that are new in the view. When following, tasks that have no log yet are left for later.
     fn new_logs(
         &mut self,
-        handle: &Handle,
+        handle: &AgentHandle,
         view: &Arc<ClusterView>,
         request: LogRequest,
         query: LogOptions,

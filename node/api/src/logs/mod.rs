@@ -23,7 +23,7 @@ use self::{
     log_stream::{LINES_WAITING_MAX, send_all},
 };
 use crate::{
-    backend::{handle::Handle, lookup, lookup::Purpose},
+    backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{
         error::ApiError,
         query::{ClientVersion, Id, Parameters},
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The routes of logs. Cancelling `stop` ends all answers that are still being sent.
-pub(super) fn routes(stop: CancellationToken) -> Router<Handle> {
+pub(super) fn routes(stop: CancellationToken) -> Router<AgentHandle> {
     let for_tasks = stop.clone();
     Router::new()
         .route(
@@ -49,7 +49,7 @@ pub(super) fn routes(stop: CancellationToken) -> Router<Handle> {
 }
 
 async fn of_service(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
     version: ClientVersion,
@@ -64,7 +64,7 @@ async fn of_service(
 }
 
 async fn of_task(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
     version: ClientVersion,
@@ -82,7 +82,7 @@ async fn of_task(
 }
 
 fn answer(
-    handle: Handle,
+    handle: AgentHandle,
     request: LogRequest,
     version: ApiVersion,
     stop: CancellationToken,

@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     task::{ServiceId, TaskState},
-    view::{ClusterView, NodeStatus, NodeView, TaskView},
-    volume::MOVING,
+    view::{ClusterView, NodeStatus, NodeView, TaskView, Trouble},
 };
 
 use super::{
@@ -17,9 +16,6 @@ use super::{
 
 /// A service raises an alarm if a slot has crashed this many times, and still fails.
 const CRASHES_FOR_ALARM: u64 = 3;
-
-/// A service raises an alarm if a slot has had no node for this long.
-const PENDING_FOR_ALARM: Duration = Duration::from_secs(60);
 
 /// What an alarm is about. Alarms are shown in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,15 +49,14 @@ pub(super) type Alarms = BTreeMap<Subject, String>;
 
 /// The current alarms. An alarm of a node or service in `before` stays until that has recovered.
 pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Alarms {
-    let mut alarms = Alarms::new();
+    let (mut alarms, troubles) = (Alarms::new(), view.troubles(now));
     for node in view.nodes.values().filter(|node| !node.has_left) {
         let (subject, name) = (Subject::Node(node.id.to_string()), &node.hostname);
-        // A node that has only just joined has no name yet.
-        let is_down = node.status == NodeStatus::Down && !name.is_empty();
+        let is_down = troubles.contains(&Trouble::Down(node.id));
         if is_down || (node.status != NodeStatus::Ready && before.contains_key(&subject)) {
             alarms.insert(subject, format!("{name} is down"));
         }
-        if node.facts.has_lost_engine() {
+        if troubles.contains(&Trouble::Engine(node.id)) {
             alarms.insert(
                 Subject::Engine(node.id.to_string()),
                 format!("{name} can't run containers: its container engine does not answer"),
@@ -85,24 +80,17 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
                 .or_insert_with(|| failure_text(view, failure));
         }
     }
-    for slot in &view.pending {
-        let since = view.pending_since.get(&(slot.service, slot.slot));
-        let has_waited = since.is_some_and(|since| now.saturating_sub(*since) >= PENDING_FOR_ALARM)
-            && !slot.reason.starts_with(MOVING);
-        let subject = Subject::Service(slot.service);
-        if let Some(service) = view
-            .services
-            .get(&slot.service)
-            .filter(|_| has_waited && !alarms.contains_key(&subject))
+    for trouble in &troubles {
+        if let Trouble::Waits(id, slot, reason) = trouble
+            && let Some(service) = view.services.get(id)
         {
-            let reason: String = slot.reason.chars().take(failures::REASON_MAX).collect();
-            alarms.insert(
-                subject,
+            let reason: String = reason.chars().take(failures::REASON_MAX).collect();
+            alarms.entry(Subject::Service(*id)).or_insert_with(|| {
                 format!(
                     "{} can't start: {reason}",
-                    failures::slot_name(view, service, slot.slot)
-                ),
-            );
+                    failures::slot_name(view, service, *slot)
+                )
+            });
         }
     }
     for (subject, text) in before {

@@ -12,7 +12,7 @@ use shoal_scheduler::{
     registry::Key,
     sites::{self, CertificateFacts, SiteState},
     task::{ServiceId, TaskState},
-    view::ClusterView,
+    view::{ClusterView, Trouble},
 };
 use tokio::{
     sync::watch,
@@ -104,7 +104,10 @@ impl Recorder {
             self.timeline.add(view.cluster, entries).await;
             sleep(PACE * u32::try_from(1 + view.tasks.len() / 1_000).unwrap_or(1)).await;
             (before, alarms) = (view, current);
-            let may_recover = !before.pending.is_empty()
+            let may_recover = before
+                .troubles(Duration::MAX)
+                .iter()
+                .any(|one| matches!(one, Trouble::Waits(..)))
                 || alarms
                     .keys()
                     .any(|subject| matches!(subject, Subject::Service(_)));

@@ -20,7 +20,7 @@ use shoal_scheduler::{
     view::{ClusterView, NetworkView, ServiceView, TaskView},
 };
 
-use crate::backend::handle::Handle;
+use crate::backend::handle::AgentHandle;
 
 /// The addresses that this node knows.
 pub(crate) struct Addresses<'a> {
@@ -31,7 +31,7 @@ pub(crate) struct Addresses<'a> {
 }
 
 impl<'a> Addresses<'a> {
-    pub(crate) fn of(handle: &'a Handle, view: &'a ClusterView) -> Self {
+    pub(crate) fn of(handle: &'a AgentHandle, view: &'a ClusterView) -> Self {
         Self {
             view,
             virtual_addresses: &handle.virtual_addresses,

@@ -24,7 +24,7 @@ use self::addresses::Addresses;
 use crate::{
     backend::{
         attachments::network_of,
-        handle::{Handle, NodeState},
+        handle::{AgentHandle, NodeState},
         lookup,
         lookup::Purpose,
         orders::{Concern, carry_out, receipt_headers, until_seen},
@@ -60,7 +60,7 @@ struct Scope {
 
 /// `GET /networks`: the networks of the cluster, and the engine's own.
 pub(super) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     ClientVersion(client_version): ClientVersion,
     uri: Uri,
     parameters: Parameters,
@@ -75,7 +75,7 @@ pub(super) async fn list(
 }
 
 /// The networks of the cluster that match the filters.
-fn of_cluster(handle: &Handle, filters: &Filters) -> Result<Vec<Value>, ApiError> {
+fn of_cluster(handle: &AgentHandle, filters: &Filters) -> Result<Vec<Value>, ApiError> {
     let view = handle.view.borrow().clone();
     let addresses = Addresses::of(handle, &view);
     let dangling = filters.flag("dangling")?;
@@ -98,7 +98,7 @@ fn of_cluster(handle: &Handle, filters: &Filters) -> Result<Vec<Value>, ApiError
     Ok(own.chain(ingress).collect())
 }
 
-fn is_in_cluster(handle: &Handle) -> bool {
+fn is_in_cluster(handle: &AgentHandle) -> bool {
     *handle.state.borrow() != NodeState::Inactive
 }
 
@@ -124,7 +124,7 @@ fn matches(id: NetworkId, spec: &NetworkSpec, filters: &Filters) -> bool {
 
 /// `GET /networks/{id}[?scope=]`
 pub(super) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     ClientVersion(client_version): ClientVersion,
     parameters: Parameters,
@@ -157,7 +157,7 @@ pub(super) async fn inspect(
 }
 
 /// The containers of this node on a network, whether or not they belong to tasks.
-async fn containers(handle: &Handle, client_version: ApiVersion, network: NetworkId) -> Value {
+async fn containers(handle: &AgentHandle, client_version: ApiVersion, network: NetworkId) -> Value {
     let none = || json!({});
     let local = handle.engine.networks();
     let Some(local) = local.networks.get(&network) else {
@@ -171,7 +171,7 @@ async fn containers(handle: &Handle, client_version: ApiVersion, network: Networ
 
 /// `POST /networks/create`
 pub(super) async fn create(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     concern: Concern,
     head: Head,
     JsonText(text): JsonText,
@@ -255,7 +255,7 @@ pub(super) fn warning(spec: &NetworkSpec) -> Option<String> {
 
 /// `DELETE /networks/{id}`
 pub(super) async fn remove(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     concern: Concern,
     request: Request,

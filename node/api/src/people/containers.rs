@@ -15,7 +15,7 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     containers::{
         container_list,
         container_search::{is_hexadecimal, of_tasks},
@@ -51,7 +51,11 @@ pub(super) fn has_names(path: &str) -> bool {
 }
 
 /// The containers of the person's tasks, on all machines.
-pub(super) async fn list(handle: &Handle, uri: &Uri, form: ListForm) -> Result<Response, ApiError> {
+pub(super) async fn list(
+    handle: &AgentHandle,
+    uri: &Uri,
+    form: ListForm,
+) -> Result<Response, ApiError> {
     // With these filters, the engine's error would tell whether another container exists.
     let names_a_container = |name: &str| matches!(name, "before" | "since");
     let mut parameters = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
@@ -82,7 +86,7 @@ pub(super) async fn list(handle: &Handle, uri: &Uri, form: ListForm) -> Result<R
 
 /// Checks a request about one container or command, and puts the container's whole id into its path.
 pub(super) async fn confine(
-    handle: &Handle,
+    handle: &AgentHandle,
     grant: &Grant,
     verb: Verb,
     mut request: Request,

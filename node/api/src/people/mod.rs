@@ -1,7 +1,7 @@
 //! Serves people: finds out who sends a request, refuses what the person's grant does not allow, and shows only the person's
 //! namespace.
 //!
-//! A person's request goes to the usual handlers, but with a [`Handle`] of its own. That handle has only the namespace in its
+//! A person's request goes to the usual handlers, but with a [`AgentHandle`] of its own. That handle has only the namespace in its
 //! view, has no engine, and sends orders in the person's name. The scheduler judges each order again, on every node.
 
 mod containers;
@@ -34,7 +34,7 @@ use super::router;
 use crate::http::unread;
 use crate::{
     backend::{
-        handle::{Handle, NodeState},
+        handle::{AgentHandle, NodeState},
         person::Person,
     },
     containers::{container_search::HERE, passes},
@@ -57,7 +57,7 @@ pub enum Entrance {
 
 /// Passes the requests of machines on, and serves those of people.
 pub(super) async fn gate(
-    State((handle, stop)): State<(Handle, CancellationToken)>,
+    State((handle, stop)): State<(AgentHandle, CancellationToken)>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -85,7 +85,7 @@ pub(super) async fn gate(
 
 /// The grant of a client.
 pub(super) async fn grant_of(
-    handle: &Handle,
+    handle: &AgentHandle,
     login: &Login,
 ) -> Result<(GrantId, Arc<Grant>), ApiError> {
     let mut state = handle.state.clone();
@@ -119,7 +119,7 @@ pub(super) async fn grant_of(
 }
 
 async fn serve(
-    mut handle: Handle,
+    mut handle: AgentHandle,
     stop: &CancellationToken,
     login: Login,
     mut request: Request,

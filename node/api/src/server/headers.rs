@@ -7,10 +7,14 @@ use axum::{
     response::Response,
 };
 
-use crate::backend::handle::Handle;
+use crate::backend::handle::AgentHandle;
 
 /// Adds the headers of a Docker engine to an answer.
-pub(crate) async fn add(State(handle): State<Handle>, request: Request, next: Next) -> Response {
+pub(crate) async fn add(
+    State(handle): State<AgentHandle>,
+    request: Request,
+    next: Next,
+) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     let agent = &handle.agent;

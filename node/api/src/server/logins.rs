@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     people::Entrance,
     server::{entrances::router_at, serve::serve_stream},
 };
@@ -18,9 +18,10 @@ const UNKNOWN: &str = "it knows no person with this name and key";
 /// Decides about logins, and serves the accepted ones until `stop` is cancelled or their grants end.
 pub async fn serve_logins(
     mut requests: mpsc::Receiver<PersonRequest>,
-    handle: Handle,
+    handle: impl Into<AgentHandle>,
     stop: CancellationToken,
 ) {
+    let handle: AgentHandle = handle.into();
     while let Some(Some(request)) = stop.run_until_cancelled(requests.recv()).await {
         let PersonRequest {
             exporter,

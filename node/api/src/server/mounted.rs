@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{entrances::router, serve::Connections, versioned_path};
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{error::ApiError, query::ReadOnly},
 };
 
@@ -24,7 +24,12 @@ use crate::{
 const CONNECTIONS_MAX: usize = 128;
 
 /// Answers requests until `stop` is cancelled.
-pub async fn serve_containers(sockets: ApiSockets, handle: Handle, stop: CancellationToken) {
+pub async fn serve_containers(
+    sockets: ApiSockets,
+    handle: impl Into<AgentHandle>,
+    stop: CancellationToken,
+) {
+    let handle: AgentHandle = handle.into();
     let mut listeners = sockets.listeners();
     while !stop.is_cancelled() {
         let (now, end) = (listeners.borrow_and_update().clone(), stop.child_token());

@@ -37,7 +37,7 @@ use super::{
     silent_clients::SilentClients,
     socket::{Socket, SocketError},
 };
-use crate::backend::{handle::Handle, other_nodes::Connection};
+use crate::backend::{handle::AgentHandle, other_nodes::Connection};
 
 /// The maximum number of connections that are open at the same time.
 const CONNECTIONS_MAX: usize = 256;
@@ -90,7 +90,13 @@ impl Server {
     /// Answers requests until `stop` is cancelled. Then it removes the socket's file, unless the agent's next run needs
     /// it, and gives open requests five seconds to finish. Followed logs end at once. After `resting` is cancelled, new
     /// clients wait for the agent's next run.
-    pub async fn run(self, handle: Handle, stop: CancellationToken, resting: CancellationToken) {
+    pub async fn run(
+        self,
+        handle: impl Into<AgentHandle>,
+        stop: CancellationToken,
+        resting: CancellationToken,
+    ) {
+        let handle: AgentHandle = handle.into();
         let connections = Connections {
             stays: self.stays.clone(),
             silent: self.silent.clone(),

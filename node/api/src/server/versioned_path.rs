@@ -8,14 +8,14 @@ use axum::{
 };
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{error::ApiError, version::ApiVersion},
 };
 
 /// Removes the version from a request's path, so that the routes don't need to know it. Refuses versions that are not
 /// supported. Handlers find the version in the request's extensions. It is never newer than the local engine's.
 pub(crate) async fn strip(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     mut request: Request,
     next: Next,
 ) -> Response {

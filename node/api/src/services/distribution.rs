@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::service_orders::RegistryAuth;
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{body, error::ApiError, query::Parameters},
 };
 
@@ -29,7 +29,7 @@ const REGISTRY_TIME_MAX: Duration = Duration::from_secs(8);
 /// `GET /distribution/{name}/json`; a name may have slashes. With `prefer-local=true`, the registry is asked only if the
 /// cluster lacks the image. With `volumes=true`, the answer only lists the volumes that the cluster's image declares.
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Path(rest): Path<String>,
     parameters: Parameters,
     RegistryAuth(auth): RegistryAuth,

@@ -16,7 +16,7 @@ use self::{
     spec_json::Form,
 };
 use crate::{
-    backend::{handle::Handle, lookup, lookup::Purpose},
+    backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{
         body::json,
         error::ApiError,
@@ -30,7 +30,7 @@ const FILTERS: [&str; 5] = ["id", "name", "label", "mode", "runtime"];
 
 /// `GET /services`
 pub(super) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let filters = Filters::read(&parameters, &FILTERS)?;
@@ -88,7 +88,7 @@ fn mode_of(service: &ServiceView) -> &'static str {
 
 /// `GET /services/{id}`
 pub(super) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {

@@ -17,7 +17,7 @@ use shoal_scheduler::{
 use super::{service_orders::check_shape, stored_spec::to_store};
 use crate::{
     backend::{
-        handle::{Handle, Question, ServiceChange},
+        handle::{AgentHandle, Question, ServiceChange},
         lookup,
         lookup::Purpose,
         orders::{ask, dry_run},
@@ -56,7 +56,7 @@ struct Planned {
 }
 
 impl Planned {
-    fn read(handle: &Handle, text: &str) -> Result<Self, ApiError> {
+    fn read(handle: &AgentHandle, text: &str) -> Result<Self, ApiError> {
         let changes: Vec<PlannedChange> = serde_json::from_str(text).map_err(unreadable)?;
         let mut planned = Self::default();
         for change in changes {
@@ -84,7 +84,7 @@ impl Planned {
 
     fn service(
         &mut self,
-        handle: &Handle,
+        handle: &AgentHandle,
         id: Option<String>,
         spec: Option<Box<RawValue>>,
     ) -> Result<(), ApiError> {
@@ -126,7 +126,10 @@ impl Planned {
     }
 
     /// Asks the agent whether the cluster would accept the changes. Returns their warnings, and the changed services.
-    async fn check(self, handle: &Handle) -> Result<(Vec<String>, Vec<ServiceChange>), ApiError> {
+    async fn check(
+        self,
+        handle: &AgentHandle,
+    ) -> Result<(Vec<String>, Vec<ServiceChange>), ApiError> {
         for change in &self.services {
             if let (None, Some(new)) = change {
                 compose_data::check(handle, new).await?;
@@ -159,7 +162,7 @@ fn new_file(kind: FileKind, spec: FileSpec) -> Result<(String, Order), ApiError>
 
 /// `POST /shoal/v1/check`: whether the cluster would accept these changes, and with which warnings. Changes nothing.
 pub(crate) async fn check(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let (warnings, _) = Planned::read(&handle, &text)?.check(&handle).await?;
@@ -169,7 +172,7 @@ pub(crate) async fn check(
 /// `POST /shoal/v1/plan`: which tasks would start, stop and move after these changes, and with which warnings. Changes
 /// nothing. The answer is an error if the cluster would refuse a change.
 pub(crate) async fn plan(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     let (warnings, changes) = Planned::read(&handle, &text)?.check(&handle).await?;

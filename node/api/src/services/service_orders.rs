@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     backend::{
-        handle::Handle,
+        handle::AgentHandle,
         lookup,
         lookup::Purpose,
         orders::{Concern, carry_out, receipt_headers, until_seen},
@@ -35,7 +35,7 @@ use crate::{
 
 /// `POST /services/create`
 pub(crate) async fn create(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     concern: Concern,
     RegistryAuth(auth): RegistryAuth,
     JsonText(spec_json): JsonText,
@@ -68,7 +68,7 @@ pub(crate) async fn create(
 /// `POST /services/{id}/update?version=[&rollback=previous]`. The service keeps its conflicts, unless a client of Shoal
 /// adds `settles-conflicts=true`.
 pub(crate) async fn update(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
     concern: Concern,
@@ -125,7 +125,7 @@ pub(crate) async fn update(
     Ok((receipt_headers(&receipt), answer).into_response())
 }
 
-fn has_conflicts(handle: &Handle, service: ServiceId) -> bool {
+fn has_conflicts(handle: &AgentHandle, service: ServiceId) -> bool {
     let view = handle.view.borrow();
     let service = view.services.get(&service);
     service.is_some_and(|service| !service.conflicts.is_empty())
@@ -133,7 +133,7 @@ fn has_conflicts(handle: &Handle, service: ServiceId) -> bool {
 
 /// The text to store for a service's new spec. Keeps what the client has not meant to change, and warns if the client
 /// does not know a setting.
-fn kept(handle: &Handle, service: ServiceId, text: String) -> (String, Option<String>) {
+fn kept(handle: &AgentHandle, service: ServiceId, text: String) -> (String, Option<String>) {
     let view = handle.view.borrow().clone();
     let Some(current) = view.services.get(&service) else {
         // It was removed just now.
@@ -149,7 +149,7 @@ fn kept(handle: &Handle, service: ServiceId, text: String) -> (String, Option<St
 
 /// `DELETE /services/{id}`
 pub(crate) async fn remove(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     concern: Concern,
 ) -> Result<Response, ApiError> {

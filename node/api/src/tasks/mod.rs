@@ -22,7 +22,7 @@ use self::{
 };
 use crate::http::date::rfc3339;
 use crate::{
-    backend::{handle::Handle, lookup, lookup::Purpose},
+    backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{
         body::json,
         error::ApiError,
@@ -62,7 +62,7 @@ const STATES: [TaskState; 14] = [
 
 /// `GET /tasks`
 pub(super) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let filters = Filters::read(&parameters, &FILTERS)?;
@@ -143,7 +143,7 @@ fn is_unused_copy(report: &TaskReport) -> bool {
 
 /// `GET /tasks/{id}`
 pub(super) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
 ) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();

@@ -65,7 +65,7 @@ async fn the_client_hears_that_a_node_has_left_however_long_its_tasks_take() {
         leaving,
         ..Fixture::new().handle()
     };
-    let left = swarm::leave(State(handle), parameters(&[])).await;
+    let left = swarm::leave(State(handle.into()), parameters(&[])).await;
     assert_eq!(left.unwrap(), StatusCode::OK);
 }
 

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
-use shoal_api_types::jobs::Job;
+use shoal_api_types::{jobs::Job, objects::Volume};
 use shoal_runtime::docker::MOUNT_LABEL;
 use shoal_scheduler::{
     order::{Order, OrderError},
@@ -24,8 +24,9 @@ use super::{
 };
 use crate::{
     backend::{
-        handle::{Handle, NodeState, Question},
-        orders::{Concern, ask, carry_out, receipt_headers},
+        handle::{AgentHandle, NodeState},
+        orders::{Concern, carry_out, receipt_headers},
+        requests::AgentRequest,
     },
     containers::{engine_proxy, engine_proxy::Head},
     http::{
@@ -43,19 +44,19 @@ const ATTEMPTS: usize = 30;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// A volume of the cluster, as Docker's `Volume`. `known`: one of its places, if it has any.
-fn object(view: &ClusterView, name: &str, known: &Value) -> Value {
+fn object(view: &ClusterView, name: &str, known: &Volume) -> Value {
     let server = server_of(view, name);
     let mut services = view.services.values();
-    let service = server.or_else(|| services.find(|one| known["Service"] == one.spec.name));
+    let service = server.or_else(|| services.find(|one| known.service == one.spec.name));
     let mut mounts = service.iter().flat_map(|one| &one.spec.container().mounts);
-    let mount = mounts.find(|mount| mount.source == name || known["Name"] == mount.source);
+    let mount = mounts.find(|mount| mount.source == name || known.name == mount.source);
     let mut labels = mount.map(Mount::volume_labels).unwrap_or_default();
     labels.extend(server.map(|_| (Mount::SHARED_LABEL.to_owned(), "true".to_owned())));
     json!({
         "Name": name,
         "Driver": "local",
         "Mountpoint": "",
-        "CreatedAt": known["FirstUsedAt"].as_str().unwrap_or_default(),
+        "CreatedAt": known.first_used_at.as_deref().unwrap_or_default(),
         "Labels": labels,
         "Options": null,
         "Scope": "global",
@@ -63,19 +64,20 @@ fn object(view: &ClusterView, name: &str, known: &Value) -> Value {
 }
 
 /// The volumes of the cluster, by their names. Empty if this node is in no cluster.
-async fn of_cluster(handle: &Handle) -> Result<BTreeMap<String, Value>, ApiError> {
+async fn of_cluster(handle: &AgentHandle) -> Result<BTreeMap<String, Value>, ApiError> {
     if *handle.state.borrow() != NodeState::Active {
         return Ok(BTreeMap::new());
     }
-    let known = ask(handle, |reply| Question::Volumes { reply }).await?;
+    let known = handle.request(AgentRequest::Volumes).await?;
     let view = handle.view.borrow().clone();
     let shared = view
         .services
         .values()
         .filter_map(|one| one.spec.served_volume());
-    let shared = shared.map(|name| (name.to_owned(), &Value::Null));
+    let nowhere = Volume::default();
+    let shared = shared.map(|name| (name.to_owned(), &nowhere));
     // Volumes in use come first in the answer, and last here, so that they count.
-    let known = known.as_array().into_iter().flatten().rev();
+    let known = known.iter().rev();
     let all = shared.chain(known.map(|one| (name_on_engine(one), one)));
     let all = all.filter(|(name, _)| !name.contains("{{"));
     Ok(all
@@ -84,7 +86,7 @@ async fn of_cluster(handle: &Handle) -> Result<BTreeMap<String, Value>, ApiError
 }
 
 /// Whether the client is a person who sees only the volumes of services.
-fn is_confined(handle: &Handle) -> bool {
+fn is_confined(handle: &AgentHandle) -> bool {
     handle
         .person
         .as_ref()
@@ -93,7 +95,7 @@ fn is_confined(handle: &Handle) -> bool {
 
 /// `GET /volumes`. With the filter `dangling`, only the local engine's volumes are listed.
 pub(crate) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Extension(version): Extension<ApiVersion>,
     parameters: Parameters,
     request: Request,
@@ -133,7 +135,7 @@ pub(crate) async fn list(
 
 /// `GET /volumes/{name}`. For a volume of the cluster, `Status` has its size, users and copies on each machine.
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Extension(version): Extension<ApiVersion>,
     Id(name): Id,
     request: Request,
@@ -152,7 +154,7 @@ pub(crate) async fn inspect(
 
 /// `POST /volumes/create`. The local engine creates all volumes except shared ones.
 pub(crate) async fn create(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     concern: Concern,
     head: Head,
     JsonText(text): JsonText,
@@ -191,14 +193,14 @@ pub(crate) async fn create(
         let spec_json = ServiceSpec::server_json(name, mount.volume_labels());
         carry_out(&handle, Order::CreateService { spec_json }, concern).await?;
     }
-    let volume = object(&handle.view.borrow(), name, &Value::Null);
+    let volume = object(&handle.view.borrow(), name, &Volume::default());
     Ok((StatusCode::CREATED, body::json(&volume)?).into_response())
 }
 
 /// Deletes a volume on a node, which may be another one, and lets the cluster forget it. `is_recorded`: whether the
 /// registry knows it. `attempts`: more than one if its last task may still be stopping.
 pub(crate) async fn remove_on(
-    handle: &Handle,
+    handle: &AgentHandle,
     node: shoal_membership::NodeId,
     volume: &str,
     is_recorded: bool,
@@ -229,7 +231,7 @@ pub(crate) async fn remove_on(
 
 /// Removes a shared volume with its files, unless a service mounts it. `None`: there is no such volume.
 pub(crate) async fn remove_shared(
-    handle: &Handle,
+    handle: &AgentHandle,
     volume: &str,
 ) -> Result<Option<Response>, ApiError> {
     let view = handle.view.borrow().clone();

@@ -9,10 +9,7 @@ use serde_json::Value;
 use shoal_scheduler::{order::OrderError, spec::ServiceSpec, volume::untied_volumes};
 
 use crate::{
-    backend::{
-        handle::{Handle, Question},
-        orders::ask,
-    },
+    backend::{handle::AgentHandle, requests::AgentRequest},
     containers::engine_proxy,
     http::{error::ApiError, version::ApiVersion},
 };
@@ -23,7 +20,7 @@ const OF_COMPOSE: &str =
     "/volumes?filters=%7B%22label%22%3A%5B%22com.docker.compose.volume%22%5D%7D";
 
 /// Refuses a new service if Docker Compose has left its data on this machine, but the service may start on another one.
-pub(crate) async fn check(handle: &Handle, spec: &ServiceSpec) -> Result<(), ApiError> {
+pub(crate) async fn check(handle: &AgentHandle, spec: &ServiceSpec) -> Result<(), ApiError> {
     let view = handle.view.borrow().clone();
     let has_others = view.nodes.len() > 1;
     let node = view.nodes.get(&view.this_node).filter(|_| has_others);
@@ -35,9 +32,8 @@ pub(crate) async fn check(handle: &Handle, spec: &ServiceSpec) -> Result<(), Api
         return Ok(());
     };
     // If a service has used the volume already, the cluster knows where the data is.
-    let known = ask(handle, |reply| Question::Volumes { reply }).await?;
-    let mut known = known.as_array().into_iter().flatten();
-    if known.any(|known| known["Name"] == volume) {
+    let known = handle.request(AgentRequest::Volumes).await?;
+    if known.iter().any(|known| known.name == volume) {
         return Ok(());
     }
     let (service, node) = (&spec.name, &node.hostname);

@@ -17,7 +17,7 @@ use shoal_scheduler::{
 use tokio::time::timeout;
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     http::{body, body::JsonText, error::ApiError},
 };
 
@@ -26,7 +26,7 @@ const WARNING_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// `POST /shoal/v1/keep`: the spec as it would be stored, so that a client can compare and sign it.
 pub(crate) async fn expand(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
     body::json(&serde_json::from_str::<Value>(&expanded(&handle, text).await?).unwrap_or_default())
@@ -41,7 +41,7 @@ fn read(text: &str) -> Option<ServiceSpec> {
     .then_some(spec)
 }
 
-async fn declared(handle: &Handle, spec: &ServiceSpec) -> Option<Vec<String>> {
+async fn declared(handle: &AgentHandle, spec: &ServiceSpec) -> Option<Vec<String>> {
     let namespace = handle.person.as_ref().and_then(|person| person.namespace());
     handle
         .others
@@ -57,7 +57,7 @@ fn current<'a>(view: &'a ClusterView, spec: &ServiceSpec) -> Option<&'a ServiceS
 }
 
 /// Warnings about the data of a service that gets this spec.
-pub(crate) async fn warnings(handle: &Handle, text: &str) -> Vec<String> {
+pub(crate) async fn warnings(handle: &AgentHandle, text: &str) -> Vec<String> {
     let spec: ServiceSpec = serde_json::from_str(text).unwrap_or_default();
     let kept = spec
         .labels
@@ -85,7 +85,7 @@ pub(crate) async fn warnings(handle: &Handle, text: &str) -> Vec<String> {
 }
 
 /// Warnings about data that new tasks with this spec would not keep.
-async fn unkept(handle: &Handle, text: &str) -> Vec<String> {
+async fn unkept(handle: &AgentHandle, text: &str) -> Vec<String> {
     let view = handle.view.borrow().clone();
     let is_new = |spec: &ServiceSpec| {
         current(&view, spec).is_none_or(|now| now.template_hash() != spec.template_hash())
@@ -120,7 +120,7 @@ async fn unkept(handle: &Handle, text: &str) -> Vec<String> {
     volumes.chain(folders).chain(unknown).collect()
 }
 
-pub(crate) async fn expanded(handle: &Handle, text: String) -> Result<String, ApiError> {
+pub(crate) async fn expanded(handle: &AgentHandle, text: String) -> Result<String, ApiError> {
     let Some(spec) = read(&text).filter(|spec| spec.labels.contains_key(ServiceSpec::KEEP_LABEL))
     else {
         return Ok(text);
@@ -186,7 +186,7 @@ pub(crate) async fn expanded(handle: &Handle, text: String) -> Result<String, Ap
 
 /// Adds the folders that lack an anchor to the labels. Returns the mounts of their anchors.
 fn add_folders(
-    handle: &Handle,
+    handle: &AgentHandle,
     view: &ClusterView,
     spec: &ServiceSpec,
     json: &mut Value,
@@ -263,7 +263,7 @@ fn add_folders(
     Ok(anchors)
 }
 
-fn home_of(handle: &Handle, anchor: &str) -> Option<NodeId> {
+fn home_of(handle: &AgentHandle, anchor: &str) -> Option<NodeId> {
     let own = handle.person.as_ref().and_then(|person| person.namespace());
     let name = own.map_or_else(
         || anchor.to_owned(),

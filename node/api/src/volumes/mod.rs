@@ -16,7 +16,8 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
+use serde_json::json;
+use shoal_api_types::objects::Volume;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::{Order, OrderError},
@@ -29,10 +30,11 @@ use shoal_scheduler::{
 use self::volume_names::{may_be_named, name_on_engine};
 use crate::{
     backend::{
-        handle::{Handle, NodeState, Question},
+        handle::{AgentHandle, NodeState},
         lookup,
         lookup::Purpose,
-        orders::{Concern, ask, carry_out, receipt_headers},
+        orders::{Concern, carry_out, receipt_headers},
+        requests::AgentRequest,
     },
     cluster::shoal::read_slot,
     containers::engine_proxy,
@@ -65,9 +67,12 @@ pub(super) fn may_free(view: &ClusterView, volume: &str) -> bool {
 }
 
 /// The refusal to remove a volume that a slot needs, even if no container uses it now.
-fn needed_by_slot(view: &ClusterView, volume: &str, known: &Value) -> OrderError {
-    let [source, service, slot] =
-        ["Name", "Service", "Slot"].map(|key| known[key].as_str().unwrap_or_default());
+fn needed_by_slot(view: &ClusterView, volume: &str, known: &Volume) -> OrderError {
+    let (source, service, slot) = (
+        known.name.as_str(),
+        known.service.as_str(),
+        known.slot.as_deref().unwrap_or_default(),
+    );
     let mut specs = view.services.values().map(|one| &one.spec);
     let spec = specs.find(|spec| spec.name == service);
     // Don't advise to release the slot: this would also give up the data that it uses now.
@@ -109,13 +114,13 @@ fn has_task_here(view: &ClusterView, service: &str, slot: &str) -> bool {
 /// Removes a volume on the other node that has it. `wanted`: the node that the user has named. `None`: no other node has
 /// the volume. If several have, the user must name one: one of them may have the only good copy.
 async fn remove_elsewhere(
-    handle: &Handle,
+    handle: &AgentHandle,
     volume: &str,
     wanted: Option<NodeId>,
 ) -> Result<Option<Response>, ApiError> {
     let view = handle.view.borrow().clone();
     let mut there = volume_list::all(handle).await?;
-    let node_of = |one: &Value| one["NodeID"].as_str()?.parse::<NodeId>().ok();
+    let node_of = |one: &Volume| one.node_id.parse::<NodeId>().ok();
     there.retain(|one| {
         may_be_named(one, volume)
             && node_of(one)
@@ -125,17 +130,14 @@ async fn remove_elsewhere(
         return Ok(None);
     };
     if there.iter().any(|one| node_of(one) != Some(node)) {
-        let names: BTreeSet<&str> = there
-            .iter()
-            .filter_map(|one| one["Node"].as_str())
-            .collect();
+        let names: BTreeSet<&str> = there.iter().map(|one| one.node.as_str()).collect();
         let names = Vec::from_iter(names).join(" and ");
         return Err(OrderError::Volume(format!("volume {volume} is not on this machine, but on {names}. Choose one: shoal volume rm --node NODE {volume}")).into());
     }
-    if let Some(needed) = there.iter().find(|one| one["IsLeft"] == false) {
+    if let Some(needed) = there.iter().find(|one| !one.is_left) {
         return Err(needed_by_slot(&view, volume, needed).into());
     }
-    let is_recorded = there.iter().any(|one| one["Slot"].is_string());
+    let is_recorded = there.iter().any(|one| one.slot.is_some());
     cluster_volumes::remove_on(handle, node, volume, is_recorded, 1).await?;
     Ok(Some(StatusCode::NO_CONTENT.into_response()))
 }
@@ -144,7 +146,7 @@ async fn remove_elsewhere(
 /// forgets it, too. This also works if the engine no longer has it. If only another machine has the volume, or with `?node=`,
 /// that machine removes it.
 pub(super) async fn remove(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(volume): Id,
     parameters: Parameters,
     concern: Concern,
@@ -154,10 +156,10 @@ pub(super) async fn remove(
     let state = *handle.state.borrow();
     let known = match state {
         // No slot needs the volume, and nobody would answer the question.
-        NodeState::Inactive | NodeState::Pending => Value::Null,
+        NodeState::Inactive | NodeState::Pending => None,
         // Without an answer, the volume stays: a slot may need it.
         NodeState::Learning | NodeState::Active => {
-            ask(&handle, |reply| Question::Volumes { reply }).await?
+            Some(handle.request(AgentRequest::Volumes).await?)
         }
     };
     let wanted = parameters
@@ -180,30 +182,30 @@ pub(super) async fn remove(
             }
         }
     }
-    remove_here(&handle, volume, &known, concern, request).await
+    remove_here(&handle, volume, known.as_deref(), concern, request).await
 }
 
 /// `known`: the volumes that the cluster knows.
 async fn remove_here(
-    handle: &Handle,
+    handle: &AgentHandle,
     volume: String,
-    known: &Value,
+    known: Option<&[Volume]>,
     concern: Concern,
     request: Request,
 ) -> Result<Response, ApiError> {
     let node = handle.view.borrow().this_node;
     let id = node.to_string();
-    let here = known.as_array().into_iter().flatten();
-    let here: Vec<&Value> = here.filter(|one| one["NodeID"] == id).collect();
+    let here = known.into_iter().flatten();
+    let here: Vec<&Volume> = here.filter(|one| one.node_id == id).collect();
     let needed = here
         .iter()
-        .find(|one| one["IsLeft"] == false && may_be_named(one, &volume));
+        .find(|one| !one.is_left && may_be_named(one, &volume));
     if let Some(needed) = needed {
         return Err(needed_by_slot(&handle.view.borrow(), &volume, needed).into());
     }
     let is_left = here
         .iter()
-        .any(|one| one["IsLeft"] == true && name_on_engine(one) == volume);
+        .any(|one| one.is_left && name_on_engine(one) == volume);
     let may_free = may_free(&handle.view.borrow(), &volume);
     if may_free {
         handle.engine.free_volume(&volume).await;
@@ -214,7 +216,7 @@ async fn remove_here(
         Err(error) => matches!(error, ApiError::NotFound { .. }),
     };
     if !is_left {
-        return match is_missing && known.is_array() {
+        return match is_missing && known.is_some() {
             true => remove_elsewhere(handle, &volume, None)
                 .await?
                 .map_or(answer, Ok),
@@ -240,7 +242,7 @@ async fn remove_here(
 
 /// `POST /shoal/v1/volumes/release?service=&slot=[&force=]`
 pub(super) async fn release(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -256,7 +258,7 @@ pub(super) async fn release(
 
 /// `POST /shoal/v1/volumes/adopt?service=&slot=&node=[&force=]`
 pub(super) async fn adopt(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -300,7 +302,7 @@ pub(super) async fn adopt(
 }
 
 pub(super) async fn carry_out_and_answer(
-    handle: &Handle,
+    handle: &AgentHandle,
     order: Order,
     concern: Concern,
 ) -> Result<Response, ApiError> {

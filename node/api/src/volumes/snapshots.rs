@@ -9,7 +9,7 @@ use shoal_scheduler::order::{Order, OrderError};
 
 use super::carry_out_and_answer;
 use crate::{
-    backend::{handle::Handle, lookup, lookup::Purpose, orders::Concern},
+    backend::{handle::AgentHandle, lookup, lookup::Purpose, orders::Concern},
     http::{body, body::RawText, error::ApiError, query::Parameters},
 };
 
@@ -23,7 +23,7 @@ enum AnyJob {
 /// `POST /shoal/v1/snapshots/jobs[?node=]`: a node does the job in the body. The answer may take hours. If the client
 /// goes away, the work ends.
 pub(crate) async fn run(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
@@ -62,7 +62,7 @@ pub(crate) async fn run(
 /// `POST /shoal/v1/snapshots/restored?service=&slot=&node=&volumes=&taken-at=`: makes the node the slot's home. `volumes`
 /// are separated by commas, and `taken-at` is in seconds since 1970.
 pub(crate) async fn restored(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -84,7 +84,7 @@ pub(crate) async fn restored(
 
 /// `POST /shoal/v1/snapshots/forget?snapshot=`: the cluster no longer counts on a snapshot.
 pub(crate) async fn forget(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -98,7 +98,7 @@ pub(crate) async fn forget(
 /// `POST /shoal/v1/snapshots/file`: the file that the [`FileRequest`] in the body names. After a later failure, the answer
 /// breaks off.
 pub(crate) async fn file(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
     // The parser's message could quote a password.
@@ -122,7 +122,7 @@ pub(crate) async fn file(
 }
 
 /// `GET /shoal/v1/recovery`: what happens to the data that has copies, and what endangers data.
-pub(crate) async fn recovery(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn recovery(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let storage = handle.volumes.storage().ok_or(ApiError::PageNotFound)?;
     let (view, mut overview) = (
         handle.view.borrow().clone(),

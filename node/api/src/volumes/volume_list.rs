@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use axum::{extract::State, response::Response};
 use futures_util::{StreamExt, stream};
-use serde_json::{Value, json};
 use shoal_api_types::objects::Volume;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -18,10 +17,7 @@ use shoal_storage::FoundVolume;
 
 use super::volume_names::{may_be_named, name_on_engine};
 use crate::{
-    backend::{
-        handle::{Handle, Question},
-        orders::ask,
-    },
+    backend::{handle::AgentHandle, requests::AgentRequest},
     http::{body, date::rfc3339, error::ApiError, query::Parameters},
 };
 
@@ -29,26 +25,23 @@ use crate::{
 const ASKED_AT_ONCE: usize = 64;
 
 pub(crate) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     if parameters.flag("homes-only") {
-        return body::json(&ask(&handle, |reply| Question::Volumes { reply }).await?);
+        return body::json(&handle.request(AgentRequest::Volumes).await?);
     }
     body::json(&all(&handle).await?)
 }
 
 /// `GET /shoal/v1/protection`
-pub(crate) async fn protection(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn protection(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     body::json(&handle.protection())
 }
 
 /// Each volume on each machine.
-pub(crate) async fn all(handle: &Handle) -> Result<Vec<Value>, ApiError> {
-    let known = ask(handle, |reply| Question::Volumes { reply }).await?;
-    let Value::Array(mut volumes) = known else {
-        return Ok(Vec::new());
-    };
+pub(crate) async fn all(handle: &AgentHandle) -> Result<Vec<Volume>, ApiError> {
+    let mut volumes = handle.request(AgentRequest::Volumes).await?;
     let view = handle.view.borrow().clone();
     let own = handle.person.as_ref().and_then(|person| person.namespace());
     let up = view
@@ -58,7 +51,7 @@ pub(crate) async fn all(handle: &Handle) -> Result<Vec<Value>, ApiError> {
     let questions = up.map(|node| {
         let there = volumes
             .iter()
-            .filter(|one| one["NodeID"] == node.id.to_string());
+            .filter(|one| one.node_id == node.id.to_string());
         let names = there.map(name_on_engine);
         (
             node.id,
@@ -76,9 +69,9 @@ pub(crate) async fn all(handle: &Handle) -> Result<Vec<Value>, ApiError> {
     for (node, found) in answers {
         for known in volumes
             .iter_mut()
-            .filter(|one| found.is_some() && one["NodeID"] == node.to_string())
+            .filter(|one| found.is_some() && one.node_id == node.to_string())
         {
-            known["IsMissing"] = json!(!name_on_engine(known).contains("{{"));
+            known.is_missing = Some(!name_on_engine(known).contains("{{"));
         }
         for mut found in found.into_iter().flatten() {
             if let Some(own) = own {
@@ -97,13 +90,13 @@ pub(crate) async fn all(handle: &Handle) -> Result<Vec<Value>, ApiError> {
 }
 
 /// Adds the size of a volume to the known ones. If it is not among them and no service uses it, adds it as left behind.
-fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<Value>) {
+fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<Volume>) {
     let id = node.to_string();
     let mut is_known = false;
-    for known in volumes.iter_mut().filter(|one| one["NodeID"] == id) {
+    for known in volumes.iter_mut().filter(|one| one.node_id == id) {
         if name_on_engine(known) == found.name {
-            known["Bytes"] = json!(found.bytes);
-            known["IsMissing"] = json!(false);
+            known.bytes = found.bytes;
+            known.is_missing = Some(false);
         }
         is_known |= !found.is_partial && may_be_named(known, &found.name);
     }
@@ -123,7 +116,7 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
         .get(&node)
         .map_or(id.as_str(), |node| node.hostname.as_str());
     let first_used_at = found.copy_of.map(|at| rfc3339(Duration::from_millis(at)));
-    volumes.push(json!(Volume {
+    volumes.push(Volume {
         name: harmless(&found.name),
         node_id: id.clone(),
         node: name.to_owned(),
@@ -135,5 +128,5 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
         bytes: found.bytes,
         first_used_at: first_used_at.or_else(|| found.created_at.as_deref().map(harmless)),
         ..Default::default()
-    }));
+    });
 }

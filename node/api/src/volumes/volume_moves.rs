@@ -11,28 +11,29 @@ use shoal_scheduler::{
 use super::carry_out_and_answer;
 use crate::{
     backend::{
-        handle::{Handle, Question},
+        handle::AgentHandle,
         lookup,
         lookup::Purpose,
-        orders::{Concern, ask, dry_run},
+        orders::{Concern, dry_run},
+        requests::AgentRequest,
     },
     cluster::shoal::read_slot,
     http::{body, error::ApiError, query::Parameters},
 };
 
-fn slot_of(handle: &Handle, parameters: &Parameters) -> Result<(ServiceId, Slot), ApiError> {
+fn slot_of(handle: &AgentHandle, parameters: &Parameters) -> Result<(ServiceId, Slot), ApiError> {
     let view = handle.view.borrow().clone();
     let service = lookup::service_id(handle, parameters.text("service"), Purpose::Write)?;
     Ok((service, read_slot(&view, service, parameters.text("slot"))?))
 }
 
-fn node_of(handle: &Handle, parameters: &Parameters) -> Result<NodeId, ApiError> {
+fn node_of(handle: &AgentHandle, parameters: &Parameters) -> Result<NodeId, ApiError> {
     let view = handle.view.borrow().clone();
     Ok(lookup::node(&view, parameters.text("node"), Purpose::Write)?.id)
 }
 
 fn new_order(
-    handle: &Handle,
+    handle: &AgentHandle,
     parameters: &Parameters,
     node: Option<NodeId>,
 ) -> Result<Order, ApiError> {
@@ -47,23 +48,20 @@ fn new_order(
 
 /// `GET`: which node has the data, and how far its move has come.
 pub(crate) async fn inspect(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let (service, slot) = slot_of(&handle, &parameters)?;
     body::json(
-        &ask(&handle, |reply| Question::Data {
-            service,
-            slot,
-            reply,
-        })
-        .await?,
+        &handle
+            .request(|reply| AgentRequest::Data((service, slot), reply))
+            .await?,
     )
 }
 
 /// `POST` with `&node=[&rate=]`: orders the move. `rate` is in bytes per second.
 pub(crate) async fn order(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -73,7 +71,7 @@ pub(crate) async fn order(
 
 /// `DELETE`: cancels the order.
 pub(crate) async fn cancel(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
@@ -82,7 +80,7 @@ pub(crate) async fn cancel(
 
 /// `GET .../plan` with `&node=`: checks the order, and tells the size of the data and the rate of the link.
 pub(crate) async fn plan(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let ((service, slot), to) = (
@@ -95,19 +93,16 @@ pub(crate) async fn plan(
         vec![("the order would be refused".to_owned(), order)],
     )
     .await?;
-    let data = ask(&handle, |reply| Question::Data {
-        service,
-        slot,
-        reply,
-    })
-    .await?;
+    let data = handle
+        .request(|reply| AgentRequest::Data((service, slot), reply))
+        .await?;
     let from = lookup::node(
         &handle.view.borrow(),
-        data["NodeID"].as_str().unwrap_or_default(),
+        data.node_id.as_deref().unwrap_or_default(),
         Purpose::Write,
     )?
     .clone();
-    let names: Vec<String> = serde_json::from_value(data["Volumes"].clone()).unwrap_or_default();
+    let names = data.volumes.unwrap_or_default();
     let estimate = handle
         .volumes
         .estimate(from.id, to, names.clone())

@@ -1,21 +1,24 @@
 //! Finds the volumes of the cluster by the names that they have on engines.
 
-use serde_json::Value;
+use shoal_api_types::objects::Volume;
 use shoal_scheduler::{
     view::{ClusterView, ServiceView},
     volume,
 };
 
 /// The name that a known volume has on its engine.
-pub(crate) fn name_on_engine(known: &Value) -> String {
-    let [name, service, slot, node] =
-        ["Name", "Service", "Slot", "Node"].map(|key| known[key].as_str().unwrap_or_default());
-    volume::name_on_engine(name, service, slot, node)
+pub(crate) fn name_on_engine(known: &Volume) -> String {
+    volume::name_on_engine(
+        &known.name,
+        &known.service,
+        known.slot.as_deref().unwrap_or_default(),
+        &known.node,
+    )
 }
 
 /// Whether a known volume may have this name on its engine. If the name has a template that only a task can fill in,
 /// the text before the template counts.
-pub(crate) fn may_be_named(known: &Value, volume: &str) -> bool {
+pub(crate) fn may_be_named(known: &Volume, volume: &str) -> bool {
     let name = name_on_engine(known);
     match name.split_once("{{") {
         None => name == volume,

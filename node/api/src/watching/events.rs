@@ -26,7 +26,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    backend::{handle::Handle, history::Event},
+    backend::{handle::AgentHandle, history::Event},
     containers::engine_proxy,
     http::{
         date::parse_unix,
@@ -68,7 +68,7 @@ const PAST_BYTES_MAX: usize = 16 << 20;
 const NEVER: Duration = Duration::from_secs(365 * 86_400);
 
 /// The route of events. Cancelling `stop` ends all answers that are still being sent.
-pub(crate) fn routes(stop: CancellationToken) -> Router<Handle> {
+pub(crate) fn routes(stop: CancellationToken) -> Router<AgentHandle> {
     Router::new().route(
         "/events",
         get(|state, client_version, uri, parameters| {
@@ -78,7 +78,7 @@ pub(crate) fn routes(stop: CancellationToken) -> Router<Handle> {
 }
 
 async fn events(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     ClientVersion(client_version): ClientVersion,
     uri: Uri,
     parameters: Parameters,
@@ -100,7 +100,7 @@ async fn events(
 
 /// Sends the events that the client has asked for: first past ones in the order of their times, then new ones.
 async fn send_all(
-    handle: &Handle,
+    handle: &AgentHandle,
     client_version: ApiVersion,
     uri: &Uri,
     asked: &Asked,
@@ -131,7 +131,11 @@ async fn send_all(
 }
 
 /// The engine's past events, in whole lines.
-async fn past_engine_events(handle: &Handle, client_version: ApiVersion, query: &str) -> Vec<u8> {
+async fn past_engine_events(
+    handle: &AgentHandle,
+    client_version: ApiVersion,
+    query: &str,
+) -> Vec<u8> {
     let (lines, mut received) = mpsc::channel::<Bytes>(WAITING);
     let asking = async move {
         // An engine that hangs must not hold back the events of the cluster.
@@ -185,7 +189,7 @@ fn in_order(own: impl Iterator<Item = (u64, Vec<u8>)>, of_engine: &[u8]) -> Vec<
 
 /// Sends the engine's own events, in whole lines.
 async fn send_engine_events(
-    handle: &Handle,
+    handle: &AgentHandle,
     client_version: ApiVersion,
     query: &str,
     frames: &mpsc::Sender<Bytes>,

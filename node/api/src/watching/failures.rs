@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::{
     backend::{
-        handle::Handle,
+        handle::AgentHandle,
         log_source::{LogEvent, LogTarget},
         lookup,
         lookup::Purpose,
@@ -41,7 +41,7 @@ const DETAILS_TIME_MAX: Duration = Duration::from_secs(3);
 /// `GET /shoal/v1/failures?services=A,B&slot=&brief=`. Of the slots of a service that fail in the same way, only the one
 /// that failed last is listed. With `brief`, no other node is asked for details.
 pub(crate) async fn list(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let (view, now) = (handle.view.borrow().clone(), wall_time::now());
@@ -164,7 +164,7 @@ fn shortened(line: &str) -> String {
 }
 
 /// `None`: the log can't be read.
-async fn last_lines(handle: &Handle, task: &TaskView) -> Option<Vec<String>> {
+async fn last_lines(handle: &AgentHandle, task: &TaskView) -> Option<Vec<String>> {
     let target = LogTarget {
         node: task.node,
         service: task.report.service,
@@ -191,7 +191,11 @@ async fn last_lines(handle: &Handle, task: &TaskView) -> Option<Vec<String>> {
     timeout(DETAILS_TIME_MAX, reading).await.ok()?
 }
 
-async fn last_check(handle: &Handle, view: &ClusterView, task: &TaskView) -> Option<HealthCheck> {
+async fn last_check(
+    handle: &AgentHandle,
+    view: &ClusterView,
+    task: &TaskView,
+) -> Option<HealthCheck> {
     let asking = async {
         if task.node == view.this_node {
             return handle.logs.last_check(task.report.id).await;
@@ -206,7 +210,7 @@ async fn last_check(handle: &Handle, view: &ClusterView, task: &TaskView) -> Opt
 
 /// `GET /shoal/v1/health/{task}?here=`: the last health check of a task, or null. With `here`, no other node is asked.
 pub(crate) async fn health(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     Id(id): Id,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {

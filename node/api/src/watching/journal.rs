@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::{
     backend::{
-        handle::{Handle, Question},
+        handle::{AgentHandle, Question},
         orders::ask_for_all,
     },
     containers::container_search::get_from,
@@ -24,7 +24,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// `GET /shoal/v1/journal?node=ID&run=N&next=N&state=1&last=1`. Without `node`, this node's own journal.
 pub(crate) async fn page(
-    State(handle): State<Handle>,
+    State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let request = Request {
@@ -60,7 +60,11 @@ fn check_can_record(view: &ClusterView) -> Result<(), ApiError> {
 }
 
 /// Asks another node. Nodes that count as down are asked too: a recording must not depend on the failure detector.
-async fn page_of(handle: &Handle, node: NodeId, request: Request) -> Result<Response, ApiError> {
+async fn page_of(
+    handle: &AgentHandle,
+    node: NodeId,
+    request: Request,
+) -> Result<Response, ApiError> {
     let (run, next, last) = (request.run, request.next, u8::from(request.is_last));
     let path = format!("/shoal/v1/journal?run={run}&next={next}&last={last}");
     let page = timeout(ANSWER_TIME_MAX, get_from(handle, node, &path)).await;

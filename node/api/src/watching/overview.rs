@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{overview_object, overview_object::Usages};
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     containers::container_search::get_from,
     http::{body, error::ApiError, streams},
     monitor::usage::Usage,
@@ -40,8 +40,8 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
 const ASKED_MAX: usize = 16;
 
 /// `GET /shoal/v1/overview/events`: server-sent events, each with a whole overview. A slow client skips some.
-pub(crate) fn routes(stop: CancellationToken) -> Router<Handle> {
-    let follow = |State(handle): State<Handle>| async move {
+pub(crate) fn routes(stop: CancellationToken) -> Router<AgentHandle> {
+    let follow = |State(handle): State<AgentHandle>| async move {
         let mut overviews = handle.feed.follow(|sender| produce(handle.clone(), sender));
         let mut response = streams::answer(1, stop, |frames| async move {
             overviews.mark_changed();
@@ -62,26 +62,26 @@ pub(crate) fn routes(stop: CancellationToken) -> Router<Handle> {
 }
 
 /// `GET /shoal/v1/overview`
-pub(crate) async fn once(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn once(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let usages = watch::Sender::default();
     ask_all(&handle, &usages).await;
     body::json(&overview_object::of(&handle, &usages.borrow()))
 }
 
 /// `GET /shoal/v1/usage`: what this machine and its tasks use.
-pub(crate) async fn usage(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn usage(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     let view = handle.view.borrow().clone();
     body::json(&handle.monitor.meter.read(&view).await.usage)
 }
 
 /// `GET /shoal/v1/timeline`: the last day, the newest entry first.
-pub(crate) async fn timeline(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn timeline(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     body::json(&handle.monitor.timeline.recent())
 }
 
 /// `POST /shoal/v1/page/links`: a link that signs a browser in to the page of `agent --http`.
-pub(crate) async fn new_link(State(handle): State<Handle>) -> Result<Response, ApiError> {
-    let link = handle.new_link.ok_or(ApiError::PageNotFound)?();
+pub(crate) async fn new_link(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
+    let link = handle.parts.new_link.ok_or(ApiError::PageNotFound)?();
     body::json(
         &link.map_err(|why| {
             ApiError::Unavailable(format!("the agent can't serve the page: {why}"))
@@ -89,7 +89,7 @@ pub(crate) async fn new_link(State(handle): State<Handle>) -> Result<Response, A
     )
 }
 
-async fn produce(handle: Handle, events: watch::Sender<Bytes>) {
+async fn produce(handle: AgentHandle, events: watch::Sender<Bytes>) {
     let usages = watch::Sender::default();
     let (mut view, mut measured, mut counts) = (
         handle.view.clone(),
@@ -122,7 +122,7 @@ async fn produce(handle: Handle, events: watch::Sender<Bytes>) {
 }
 
 /// Asks all ready nodes what they use. Each answer is stored as soon as it arrives.
-async fn ask_all(handle: &Handle, usages: &watch::Sender<Usages>) {
+async fn ask_all(handle: &AgentHandle, usages: &watch::Sender<Usages>) {
     let view = handle.view.borrow().clone();
     let ready: Vec<NodeId> = view
         .nodes
@@ -141,7 +141,7 @@ async fn ask_all(handle: &Handle, usages: &watch::Sender<Usages>) {
     }
 }
 
-async fn ask(handle: &Handle, node: NodeId) -> Result<Usage, String> {
+async fn ask(handle: &AgentHandle, node: NodeId) -> Result<Usage, String> {
     let (view, mut views) = (handle.view.borrow().clone(), handle.view.clone());
     if node == view.this_node {
         return Ok(handle.monitor.meter.read(&view).await.usage.clone());

@@ -13,7 +13,7 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     monitor::{
         Subject, failures,
         failures::{Failure, node_name, slot_name},
@@ -33,7 +33,7 @@ pub(crate) type Usages = BTreeMap<NodeId, Result<Usage, String>>;
 type Failures<'a> = BTreeMap<(ServiceId, Slot), Failure<'a>>;
 
 /// The overview. Times are seconds since 1970.
-pub(crate) fn of(handle: &Handle, usages: &Usages) -> Value {
+pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
     let (view, now) = (handle.view.borrow().clone(), wall_time::now());
     let (failures, running) = (failures::all(&view, now), running_tasks(&view));
     let (tasks, left_out) = tasks(&view, usages, &failures);

@@ -9,21 +9,23 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    Handle,
+    AgentHandle,
     http::{body, date::rfc3339, error::ApiError},
     monitor::failures::node_name,
 };
 
-pub(crate) async fn list(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn list(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
     body::json(&sites(&handle))
 }
 
-pub(crate) async fn list_addresses(State(handle): State<Handle>) -> Result<Response, ApiError> {
+pub(crate) async fn list_addresses(
+    State(handle): State<AgentHandle>,
+) -> Result<Response, ApiError> {
     body::json(&addresses(&handle))
 }
 
 /// The sites of the services that the client may see.
-pub(super) fn sites(handle: &Handle) -> Vec<Site> {
+pub(super) fn sites(handle: &AgentHandle) -> Vec<Site> {
     let view = handle.view.borrow().clone();
     let all = handle.monitor.observations.borrow().sites.clone();
     let visible = all.into_iter().filter_map(|site| {
@@ -53,7 +55,7 @@ pub(super) fn sites(handle: &Handle) -> Vec<Site> {
     visible.collect()
 }
 
-pub(super) fn addresses(handle: &Handle) -> Vec<FloatingAddress> {
+pub(super) fn addresses(handle: &AgentHandle) -> Vec<FloatingAddress> {
     let view = handle.view.borrow().clone();
     let names = |nodes: &[NodeId]| {
         let mut names = Vec::from_iter(nodes.iter().map(|node| node_name(&view, *node)));

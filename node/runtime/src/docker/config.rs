@@ -20,7 +20,7 @@ use shoal_scheduler::{
 use super::lan_networks::is_lan;
 use super::{extras, labels, mounts, security, unfit::Unfit};
 use crate::{
-    Launch,
+    Assignment,
     files::PlacedFile,
     template::{BadTemplate, Template},
 };
@@ -41,7 +41,7 @@ pub(super) struct Container {
 
 /// The container for a task. `owner` is the agent's name in labels. `architecture` is Docker's name of the processor.
 pub(super) fn container(
-    launch: &Launch,
+    launch: &Assignment,
     owner: &str,
     architecture: &str,
 ) -> Result<Container, Unfit> {
@@ -90,8 +90,8 @@ pub(super) fn container(
 
 /// Expands the templates in environment, host name and mounts, as Swarm does. Adds the variables for generic resources
 /// and for the lease.
-fn fill_in(launch: &Launch, architecture: &str) -> Result<ServiceSpec, BadTemplate> {
-    let template = Template::new(launch, architecture);
+fn fill_in(launch: &Assignment, architecture: &str) -> Result<ServiceSpec, BadTemplate> {
+    let template = Template::of(launch, architecture);
     let mut spec = ServiceSpec::clone(&launch.spec);
     let has_templates = !spec.extras().no_templates;
     let container = &mut spec.task_template.container_spec;

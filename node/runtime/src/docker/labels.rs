@@ -8,20 +8,20 @@ use std::collections::HashMap;
 use shoal_membership::NodeId;
 use shoal_scheduler::task::TaskId;
 
-use crate::Launch;
+use crate::Assignment;
 
 /// The label with the agent's name: see [`installation`](crate::installation).
 pub(super) const OWNER: &str = "shoal.owner";
 /// The label with the [place](crate::data_dir_place) of the agent's data directory. Some directories have no
 /// place.
 pub(super) const PLACE: &str = "shoal.place";
-/// The label with the [`Launch`] as JSON.
+/// The label with the [`Assignment`] as JSON.
 pub const LAUNCH: &str = "shoal.launch";
 /// The label with the task's id. The engine's events contain it.
 pub(super) const TASK: &str = "com.docker.swarm.task.id";
 
 /// The labels of a new container, except [`PLACE`]. Labels of the spec can't replace Shoal's or Swarm's.
-pub(super) fn of(launch: &Launch, owner: &str) -> HashMap<String, String> {
+pub(super) fn of(launch: &Assignment, owner: &str) -> HashMap<String, String> {
     let own = [
         (OWNER, owner.to_owned()),
         // The launch has only plain data with string keys, which always serializes.
@@ -51,7 +51,7 @@ pub(super) enum ContainerOwner {
     /// Another program or another agent created it.
     NotOurs,
     /// It is a task of this node.
-    Ours(Box<Launch>),
+    Ours(Box<Assignment>),
     /// This agent created it, but the machine was another node then, or the label [`LAUNCH`] can't be read.
     Leftover,
 }
@@ -62,7 +62,7 @@ pub(super) fn read(labels: &HashMap<String, String>, owner: &str, me: NodeId) ->
     let Some(launch) = labels.get(LAUNCH).filter(|_| is_ours) else {
         return ContainerOwner::NotOurs;
     };
-    match serde_json::from_str::<Launch>(launch) {
+    match Assignment::from_json(launch) {
         Ok(launch) if launch.node == me => ContainerOwner::Ours(Box::new(launch)),
         _ => ContainerOwner::Leftover,
     }
@@ -96,6 +96,19 @@ mod tests {
         let mut swarm = labels;
         swarm.remove(OWNER);
         assert_eq!(read(&swarm, owner, me), ContainerOwner::NotOurs);
+    }
+
+    #[test]
+    fn the_labels_of_the_node_are_read_in_both_stored_forms() {
+        let mut task = launch("{}");
+        task.node_labels.insert("room".into(), "back".into());
+        let released = serde_json::to_string(&crate::Launch::from(task.clone())).unwrap();
+        for text in [&released, &of(&task, "o1")[LAUNCH]] {
+            assert_eq!(
+                Assignment::from_json(text).unwrap().node_labels,
+                task.node_labels
+            );
+        }
     }
 
     #[test]

@@ -79,7 +79,6 @@ use std::{
 
 use shoal_host::own_binary::OWN_BINARY;
 use shoal_membership::NodeId;
-use shoal_net::directory::LocalNetworks;
 use shoal_scheduler::{spec::ContainerSpec, task::TaskId};
 use tokio::{
     runtime::Handle,
@@ -111,9 +110,13 @@ use self::{
     timeouts::EngineTimeouts, watchers::Shared,
 };
 use super::{
-    ApiSockets, BoxFuture, Events, FoundTask, HealthCheck, Launch, LogLines, LogOptions, Runtime,
-    data_dir_place, fence::Fences, installation, proc_table::boot_id, wish::Wish,
+    ApiSockets, Assignment, BoxFuture, Events, FoundTask, HealthCheck, Launch, LogLines,
+    LogOptions, Runtime, data_dir_place, fence::Fences, installation, proc_table::boot_id,
+    wish::Wish,
 };
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::{LocalNetwork, LocalNetworks, Range, Range6, Routed};
 
 /// How many containers are created or started at the same time. Others wait.
 const STARTS_MAX: usize = 8;
@@ -255,7 +258,7 @@ impl DockerRuntime {
 
     /// The networks of services on this engine. The receiver is notified when they change.
     #[must_use]
-    pub fn networks(&self) -> watch::Receiver<Arc<LocalNetworks>> {
+    pub fn networks(&self) -> watch::Receiver<Arc<shoal_net::directory::LocalNetworks>> {
         self.shared.networks.watch()
     }
 }
@@ -300,11 +303,19 @@ impl Runtime for DockerRuntime {
     }
 
     fn prepare(&self, launch: Launch) {
-        self.shared.prepare(launch);
+        self.prepare_assigned(launch.into());
     }
 
     fn start(&self, launch: Launch) {
-        self.shared.watch(launch, None, None);
+        self.start_assigned(launch.into());
+    }
+
+    fn prepare_assigned(&self, assignment: Assignment) {
+        self.shared.prepare(assignment);
+    }
+
+    fn start_assigned(&self, assignment: Assignment) {
+        self.shared.watch(assignment, None, None);
     }
 
     fn stop(&self, task: TaskId) {

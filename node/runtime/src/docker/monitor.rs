@@ -28,7 +28,7 @@ use super::{
     watcher::{self, FoundContainer},
     watchers::Shared,
 };
-use crate::{Change, FoundTask, Launch};
+use crate::{Assignment, Change, FoundTask};
 
 /// Shortest and longest pause between attempts to reach an engine.
 const RETRY_MIN: Duration = Duration::from_millis(250);
@@ -215,7 +215,7 @@ async fn attend(
         return;
     };
     let adopted = found.iter().map(|(launch, _, change)| FoundTask {
-        launch: launch.clone(),
+        launch: launch.launch.clone(),
         change: change.clone(),
     });
     let up = EngineNews::Up {
@@ -306,7 +306,7 @@ fn pass_on(shared: &Shared, event: EventMessage) {
 async fn take_over_containers(
     shared: &Arc<Shared>,
     docker: &Docker,
-) -> Option<Vec<(Launch, FoundContainer, Change)>> {
+) -> Option<Vec<(Assignment, FoundContainer, Change)>> {
     let label = format!("{}={}", labels::OWNER, shared.owner);
     let options = ListContainersOptionsBuilder::default()
         .all(true)
@@ -331,7 +331,7 @@ async fn take_over(
     shared: &Arc<Shared>,
     docker: &Docker,
     container: ContainerSummary,
-) -> Option<(Launch, FoundContainer, Change)> {
+) -> Option<(Assignment, FoundContainer, Change)> {
     let id = container.id?;
     let labels = container.labels.unwrap_or_default();
     let launch = match labels::read(&labels, &shared.owner, shared.node) {

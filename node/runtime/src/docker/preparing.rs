@@ -16,7 +16,7 @@ use super::{
     watcher::{RETRY_MAX, RETRY_MIN, Watcher},
     watchers::Shared,
 };
-use crate::{Change, Launch, wish::Wish};
+use crate::{Assignment, Change, wish::Wish};
 
 impl Shared {
     fn preparing(&self) -> MutexGuard<'_, BTreeMap<TaskId, watch::Sender<Wish>>> {
@@ -40,7 +40,7 @@ impl Shared {
     }
 
     /// Prepares a task, and reports the result.
-    pub(super) fn prepare(self: &Arc<Self>, launch: Launch) {
+    pub(super) fn prepare(self: &Arc<Self>, launch: Assignment) {
         let (wish, wishes) = watch::channel(Wish::Run);
         self.preparing().insert(launch.task, wish);
         let watcher = Watcher {

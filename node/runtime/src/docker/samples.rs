@@ -11,14 +11,14 @@ use shoal_scheduler::{
 use crate::Launch;
 
 /// A task of the service `web`. `container` is its container spec in Docker's JSON.
-pub(super) fn launch(container: &str) -> Launch {
+pub(super) fn launch(container: &str) -> crate::Assignment {
     launch_of(&format!(
         r#"{{"Name":"web","TaskTemplate":{{"ContainerSpec":{container}}}}}"#
     ))
 }
 
 /// A task of a service with this spec in Docker's JSON.
-pub(super) fn launch_of(spec: &str) -> Launch {
+pub(super) fn launch_of(spec: &str) -> crate::Assignment {
     let spec: ServiceSpec = serde_json::from_str(spec).unwrap();
     Launch {
         task: TaskId(7),
@@ -42,4 +42,5 @@ pub(super) fn launch_of(spec: &str) -> Launch {
         fence: None,
         spec: Arc::new(spec),
     }
+    .into()
 }

@@ -307,7 +307,7 @@ async fn becomes(fake: Fake) -> Change {
     let folder = serve(fake);
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     next_state(&mut receiver).await
 }
 
@@ -368,7 +368,7 @@ async fn a_restarted_agent_does_not_report_a_stopped_task_as_failed() {
     let launch = launch_of(r#"{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"app"}}}"#);
     let (first, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    first.start(launch.clone());
+    first.start_assigned(launch.clone());
     let end = async {
         loop {
             match receiver.next().await.unwrap().change {

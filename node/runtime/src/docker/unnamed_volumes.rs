@@ -46,7 +46,7 @@ impl Watcher {
         let last = all.find_map(|one| {
             match labels::read(one.labels.as_ref()?, &self.shared.owner, self.launch.node) {
                 ContainerOwner::Ours(launch) if launch.slot == self.launch.slot => {
-                    Some((launch.spec, one.mounts?))
+                    Some((launch.launch.spec, one.mounts?))
                 }
                 _ => None,
             }

@@ -30,7 +30,7 @@ use super::{
     observed::{Observed, address, gone, observe},
     watchers::{Shared, Task, Watched},
 };
-use crate::{Change, Launch, Live, wish::Wish};
+use crate::{Assignment, Change, Live, wish::Wish};
 
 /// Shortest and longest pause between attempts to reach an engine that does not answer.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -53,7 +53,7 @@ pub(super) struct FoundContainer {
 
 pub(super) struct Watcher {
     pub(super) shared: Arc<Shared>,
-    pub(super) launch: Launch,
+    pub(super) launch: Assignment,
     pub(super) wishes: watch::Receiver<Wish>,
     /// Wakes the watcher to inspect the container again.
     pub(super) look: Arc<Notify>,
@@ -66,7 +66,7 @@ impl Shared {
     /// Starts a watcher for a task that has none.
     pub(super) fn watch(
         self: &Arc<Self>,
-        launch: Launch,
+        launch: Assignment,
         found: Option<FoundContainer>,
         told: Option<Change>,
     ) {
@@ -381,7 +381,7 @@ impl Watcher {
 
 /// Whether another task follows if this task is stopped with its engine. If not, the task counts as failed or
 /// completed.
-pub(super) fn gets_successor(launch: &Launch) -> bool {
+pub(super) fn gets_successor(launch: &Assignment) -> bool {
     launch.spec.restart_policy().condition != RestartCondition::None
 }
 

@@ -25,7 +25,7 @@ use shoal_scheduler::generic;
 
 use super::folder::PortRecord;
 use crate::{
-    Launch,
+    Assignment,
     template::{BadTemplate, Template},
 };
 
@@ -38,13 +38,13 @@ pub(super) const OPEN_FILES: &str = "SHOAL_OPEN_FILES";
 
 /// Names and values of all variables. Each name occurs once.
 pub(super) fn environment(
-    launch: &Launch,
+    launch: &Assignment,
     ports: &[PortRecord],
     home: &str,
 ) -> Result<Vec<(String, String)>, BadTemplate> {
     let container = launch.spec.container();
     let architecture = architecture::of_this_program();
-    let template = Template::new(launch, &architecture);
+    let template = Template::of(launch, &architecture);
     let hostname = template.expand(&container.hostname)?;
     let mut variables = Variables::default();
     variables.set("PATH", PATH);

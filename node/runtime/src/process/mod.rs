@@ -55,8 +55,8 @@ use watcher::{Origin, Watcher};
 
 use self::folder::TaskFolder;
 use super::{
-    BoxFuture, Change, Events, FoundTask, HealthCheck, Launch, LogLines, LogOptions, Runtime,
-    fence, fence::Fences, installation, wish::Wish,
+    Assignment, BoxFuture, Change, Events, FoundTask, HealthCheck, Launch, LogLines, LogOptions,
+    Runtime, fence, fence::Fences, installation, wish::Wish,
 };
 
 /// The hidden subcommand that makes this binary a task's parent or program.
@@ -298,6 +298,14 @@ impl Runtime for ProcessRuntime {
     }
 
     fn start(&self, launch: Launch) {
+        self.start_assigned(launch.into());
+    }
+
+    fn prepare_assigned(&self, assignment: Assignment) {
+        self.prepare(assignment.launch);
+    }
+
+    fn start_assigned(&self, launch: Assignment) {
         self.shared.fences.add(launch.task, launch.fence);
         self.shared
             .watch(launch.task, Origin::New(Box::new(launch)));

@@ -20,7 +20,7 @@ use super::{
     program::Program,
     stop_signal, user,
 };
-use crate::{Launch, template::BadTemplate};
+use crate::{Assignment, template::BadTemplate};
 
 /// Maximum total size of a program's arguments and environment, in bytes. The kernel's limit is higher.
 const ARGUMENTS_SIZE_MAX: usize = 1 << 20;
@@ -99,7 +99,7 @@ impl Prepared {
 
 /// Checks a task's spec, and resolves users, paths and limits. Gives the folder with secrets to the task's user.
 /// `ports` are the ports that were chosen for the task.
-pub(super) fn prepare(launch: Launch, ports: Vec<PortRecord>) -> Result<Prepared, Refusal> {
+pub(super) fn prepare(launch: Assignment, ports: Vec<PortRecord>) -> Result<Prepared, Refusal> {
     let container = launch.spec.container();
     check_needs(container)?;
     let command = container.command_line();
@@ -142,7 +142,7 @@ pub(super) fn prepare(launch: Launch, ports: Vec<PortRecord>) -> Result<Prepared
     let check = check(container, &main)?;
     let warnings = warnings(&launch.spec);
     Ok(Prepared {
-        record: LaunchRecord::new(launch, ports, warnings),
+        record: LaunchRecord::new(launch.launch, ports, warnings),
         main,
         check,
     })

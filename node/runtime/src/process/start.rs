@@ -11,14 +11,14 @@ use super::{
     prepare::{Prepared, Refusal, prepare},
 };
 use crate::{
-    Launch,
+    Assignment,
     fence::{Fences, Target},
 };
 
 /// Starts a task's parent. Blocks until the parent has claimed the task. After a refusal, nothing runs and the folder
 /// is removed.
 pub(super) fn start(
-    launch: Launch,
+    launch: Assignment,
     folder: &TaskFolder,
     ports: &Ports,
     fences: &Fences,

@@ -22,7 +22,7 @@ use super::{
     moment::Moment,
     start,
 };
-use crate::{Change, FoundTask, Launch, Live, proc_table, wish::Wish};
+use crate::{Assignment, Change, FoundTask, Launch, Live, proc_table, wish::Wish};
 
 /// Pause before another attempt to read or write a task's folder.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ const CGROUP_PAUSE: Duration = Duration::from_millis(20);
 /// How a task came to this runtime.
 pub(super) enum Origin {
     /// It is new, and must be started.
-    New(Box<Launch>),
+    New(Box<Assignment>),
     /// An earlier run of the agent started it. The sender reports its first state.
     Found(oneshot::Sender<FoundTask>),
 }
@@ -92,7 +92,7 @@ impl Watcher {
     }
 
     /// Starts the task. `None` if it was not started. In this case, its final state has been reported.
-    async fn start(&mut self, launch: Launch) -> Option<LaunchRecord> {
+    async fn start(&mut self, launch: Assignment) -> Option<LaunchRecord> {
         self.tell(Change::Preparing);
         let shared = self.shared.clone();
         let permit = shared.starts.acquire().await.ok()?;

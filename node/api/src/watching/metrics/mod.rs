@@ -23,7 +23,7 @@ use tokio::{sync::oneshot, time::timeout};
 use self::text::{Text, labels};
 use super::overview_object::status_word;
 use crate::{
-    backend::handle::{Handle, Question},
+    backend::handle::{AgentHandle, Question},
     monitor::usage::{Usage, Used},
 };
 
@@ -32,7 +32,7 @@ const NODES_MAX: usize = 100;
 /// Time limit for the agent to count the registry.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) async fn all(State(handle): State<Handle>) -> Response {
+pub(crate) async fn all(State(handle): State<AgentHandle>) -> Response {
     let view = handle.view.borrow().clone();
     let (reading, mut text) = (handle.monitor.meter.read(&view).await, Text::default());
     agent(&mut text, &handle, &view);
@@ -53,7 +53,7 @@ pub(crate) async fn all(State(handle): State<Handle>) -> Response {
         .into_response()
 }
 
-fn agent(text: &mut Text, handle: &Handle, view: &ClusterView) {
+fn agent(text: &mut Text, handle: &AgentHandle, view: &ClusterView) {
     let (agent, id) = (&handle.agent, view.this_node.to_string());
     let info = labels([
         ("version", &agent.version),
@@ -139,7 +139,7 @@ fn nodes(text: &mut Text, view: &ClusterView, usage: &Usage) {
     );
 }
 
-fn membership(text: &mut Text, handle: &Handle) {
+fn membership(text: &mut Text, handle: &AgentHandle) {
     let (suspicions, deaths) = (
         handle.reach.borrow().suspicions,
         handle.monitor.observations.borrow().deaths,
@@ -183,7 +183,7 @@ fn membership(text: &mut Text, handle: &Handle) {
     );
 }
 
-async fn registry(text: &mut Text, handle: &Handle, view: &ClusterView) {
+async fn registry(text: &mut Text, handle: &AgentHandle, view: &ClusterView) {
     let (reply, size) = oneshot::channel();
     // If the agent is too busy, these two metrics are missing.
     let _ = handle.questions.try_send(Question::RegistrySize { reply });

@@ -10,7 +10,7 @@ use shoal_scheduler::{
 
 use super::text::{Text, labels};
 use crate::{
-    backend::handle::Handle,
+    backend::handle::AgentHandle,
     monitor::{Subject, usage::Reading},
     services::service_object::running_tasks,
 };
@@ -31,7 +31,7 @@ impl ByService<'_> {
     }
 }
 
-pub(super) fn add(text: &mut Text, handle: &Handle, view: &ClusterView, reading: &Reading) {
+pub(super) fn add(text: &mut Text, handle: &AgentHandle, view: &ClusterView, reading: &Reading) {
     let mut services: Vec<&ServiceView> = view.services.values().collect();
     services.sort_by_key(|service| (service.recorded_at, service.id));
     services.truncate(SERVICES_MAX);

@@ -3,12 +3,12 @@
 use shoal_scheduler::sites::{Answer, Health};
 
 use super::text::{Text, labels};
-use crate::Handle;
+use crate::AgentHandle;
 
 /// The maximum number of sites with series, and that of addresses. Those with a problem come first.
 const SERIES_MAX: usize = 200;
 
-pub(super) fn add(text: &mut Text, handle: &Handle) {
+pub(super) fn add(text: &mut Text, handle: &AgentHandle) {
     let mut sites = handle.monitor.observations.borrow().sites.clone();
     sites.retain(|site| site.answer != Answer::Stopped);
     sites.sort_by_key(|site| site.troubles.is_empty());

@@ -12,7 +12,7 @@ fn made(container: &str) -> Value {
     serde_json::to_value(made.body).unwrap()
 }
 
-fn container_of(launch: &Launch) -> Container {
+fn container_of(launch: &Assignment) -> Container {
     container(launch, "o1", "arm64").unwrap()
 }
 
@@ -107,9 +107,7 @@ fn templates_know_the_zone_and_the_labels_of_the_node() {
         ("shoal.zone", "shop-7", "A=shop-7/back/"),
         ("a.b", "c", "A=shop-7/back/c"),
     ] {
-        let mut labels = launch.node_labels();
-        labels.insert(label.into(), value.into());
-        launch = launch.with_node_labels(&labels);
+        launch.node_labels.insert(label.into(), value.into());
         assert_eq!(container_of(&launch).body.env.unwrap(), [expanded]);
     }
 }
@@ -199,7 +197,7 @@ fn unsupported_specs_are_refused_with_a_reason() {
     assert!(refused(windows).contains("Windows"));
 }
 
-fn container_of_err(launch: &Launch) -> Unfit {
+fn container_of_err(launch: &Assignment) -> Unfit {
     container(launch, "o1", "arm64").unwrap_err()
 }
 
@@ -230,7 +228,7 @@ fn a_container_asks_the_dns_server_on_a_network_that_is_not_internal() {
 #[test]
 fn labels_give_a_container_privileges_and_graphics_cards() {
     let mut launch = launch(r#"{"Image":"a"}"#);
-    let host = |launch: &Launch| {
+    let host = |launch: &Assignment| {
         container(launch, "o1", "amd64")
             .unwrap()
             .body

@@ -17,7 +17,7 @@ async fn a_container_that_the_fence_can_not_find_is_removed() {
         lease: 1,
         until: boot_time::now() + Duration::from_secs(600),
     });
-    runtime.start(launch);
+    runtime.start_assigned(launch);
     let refusal = async {
         loop {
             match receiver.next().await.unwrap().change {

@@ -56,7 +56,7 @@ async fn a_container_that_ended_with_its_engine_is_reported_although_the_engine_
     let folder = serve(fake.clone());
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     assert_eq!(next_state(&mut receiver).await.state(), TaskState::Running);
     fake.hangs.store(true, Ordering::Relaxed);
     process.kill().unwrap();
@@ -70,7 +70,7 @@ async fn a_container_that_ended_while_its_engine_restarted_has_not_failed_or_com
     let folder = serve(fake.clone());
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     assert_eq!(next_state(&mut receiver).await.state(), TaskState::Running);
     fake.hangs.store(true, Ordering::Relaxed);
     is_down(&mut news).await;
@@ -92,7 +92,7 @@ async fn the_result_of_a_container_that_ended_while_its_engine_was_away_is_read_
     let folder = serve(fake.clone());
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(
+    runtime.start_assigned(launch_of(
         r#"{"Name":"job","Mode":{"ReplicatedJob":{}},"TaskTemplate":{"ContainerSpec":{"Image":"app"}}}"#,
     ));
     assert_eq!(next_state(&mut receiver).await.state(), TaskState::Running);
@@ -132,7 +132,7 @@ async fn a_new_task_is_given_up_if_its_engine_does_not_return_in_time() {
     first_news(&mut news).await.unwrap();
     fake.hangs.store(true, Ordering::Relaxed);
     is_down(&mut news).await;
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     let Change::EngineLost { reason } = next_state(&mut receiver).await else {
         panic!("the task is not given up");
     };

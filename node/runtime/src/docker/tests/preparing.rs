@@ -8,7 +8,7 @@ use crate::RuntimeEvent;
 fn prepare(runtime: &DockerRuntime) -> TaskId {
     let launch = launch_of(r#"{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"app"}}}"#);
     let task = launch.task;
-    runtime.prepare(launch);
+    runtime.prepare_assigned(launch);
     assert!(runtime.knows(task));
     task
 }

@@ -40,7 +40,7 @@ async fn an_ended_task_needs_no_network_whose_range_was_not_free() {
             r#"{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"app"},"Networks":[{"Target":"front"}]}}"#,
         );
         let task = launch.task;
-        runtime.start(launch);
+        runtime.start_assigned(launch);
         assert_eq!(next_state(&mut receiver).await.state(), TaskState::Running);
         assert_eq!(runtime.shared.needed(), [NetworkId(1)].into());
         runtime.stop(task);
@@ -85,7 +85,7 @@ async fn a_task_runs_since_the_first_success_of_its_health_check() {
     let folder = serve(fake);
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     let Change::Starting(before) = next_state(&mut receiver).await else {
         panic!("it is not starting");
     };
@@ -104,7 +104,7 @@ async fn an_unhealthy_task_stays_unhealthy_if_a_later_check_succeeds() {
     let folder = serve(fake);
     let (runtime, mut news, mut receiver) = runtime(folder.path());
     first_news(&mut news).await.unwrap();
-    runtime.start(launch_of(WEB));
+    runtime.start_assigned(launch_of(WEB));
     let next = next_state(&mut receiver).await;
     assert!(matches!(next, Change::Unhealthy(_)), "{next:?}");
     let Change::Exited { error, .. } = next_state(&mut receiver).await else {

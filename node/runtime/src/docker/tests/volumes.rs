@@ -45,7 +45,7 @@ async fn run_becomes(fake: &Fake, spec: &str, run: u64, own: &[&str]) -> Change 
     let mut launch = launch_of(spec);
     launch.run = run;
     launch.volumes = own.iter().map(ToString::to_string).collect();
-    runtime.start(launch);
+    runtime.start_assigned(launch);
     next_state(&mut receiver).await
 }
 
@@ -149,7 +149,7 @@ async fn a_volume_of_a_task_that_never_started_is_used_by_the_next_one() {
     for number in 1..3 {
         let mut launch = launch_of(DB);
         launch.task = shoal_scheduler::task::TaskId(number);
-        runtime.start(launch);
+        runtime.start_assigned(launch);
         let Change::Refused { reason } = next_state(&mut receiver).await else {
             panic!("the engine creates no containers");
         };
