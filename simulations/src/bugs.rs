@@ -3,16 +3,20 @@
 //! They show that the rules can fail: with each bug put back, its rule must find it. Only a build with the feature
 //! `bugs` contains the bugs.
 
-pub use shoal_membership::bugs::Bug;
+pub use shoal_membership::bugs::PlantedBug;
+
+#[allow(deprecated, reason = "their released paths")]
+pub use crate::compat::{ALL, Bug, Known, are_in, find, with};
 
 /// The command that builds and runs the simulator with the bugs.
 pub const COMMAND: &str = "cargo run --release -p shoal-sim --features bugs --";
 
 /// A bug that can be put back.
 #[derive(Clone, Copy, Debug)]
-pub struct Known {
+#[non_exhaustive]
+pub struct Entry {
     /// The bug.
-    pub bug: Bug,
+    pub bug: PlantedBug,
     /// The name on the command line.
     pub name: &'static str,
     /// What goes wrong, in a few words.
@@ -22,108 +26,138 @@ pub struct Known {
 }
 
 /// All known bugs.
-pub const ALL: [Known; 17] = [
-    Known {
-        bug: Bug::IncarnationNotPersisted,
+pub const CATALOG: &[Entry] = &[
+    Entry {
+        bug: PlantedBug::IncarnationNotPersisted,
         name: "incarnation-not-persisted",
         what: "a node forgets its incarnation when its agent stops",
         rule: "an incarnation is never used twice",
     },
-    Known {
-        bug: Bug::DotsReused,
+    Entry {
+        bug: PlantedBug::DotsReused,
         name: "dots-reused",
         what: "a new store numbers its writes from the start, but keeps the generation of the old store",
         rule: "a dot is never used twice",
     },
-    Known {
-        bug: Bug::TombstoneDroppedEarly,
+    Entry {
+        bug: PlantedBug::TombstoneDroppedEarly,
         name: "tombstone-dropped-early",
         what: "a tombstone is purged before every member holds it",
         rule: "removed entries stay removed",
     },
-    Known {
-        bug: Bug::RefutedSuspectToldDead,
+    Entry {
+        bug: PlantedBug::RefutedSuspectToldDead,
         name: "refuted-suspect-told-dead",
         what: "a suspect is told that it is dead, although it answered in time",
         rule: "no node starts a new incarnation without a reason",
     },
-    Known {
-        bug: Bug::AckBeforeFsync,
+    Entry {
+        bug: PlantedBug::AckBeforeFsync,
         name: "ack-before-fsync",
         what: "an order is acknowledged before it is on a disk",
         rule: "an acknowledged write is on the disk",
     },
-    Known {
-        bug: Bug::BreakBeforeMake,
+    Entry {
+        bug: PlantedBug::BreakBeforeMake,
         name: "break-before-make",
         what: "a node stops a task before the new owner of the slot runs its own task",
         rule: "a running slot keeps running",
     },
-    Known {
-        bug: Bug::StartsBesideTheOld,
+    Entry {
+        bug: PlantedBug::StartsBesideTheOld,
         name: "starts-beside-the-old",
         what: "the next task of a slot starts while the old one runs, although the old one should stop first",
         rule: "a task that must be alone starts after the old one has stopped",
     },
-    Known {
-        bug: Bug::CapFromLiveAverage,
+    Entry {
+        bug: PlantedBug::CapFromLiveAverage,
         name: "cap-from-live-average",
         what: "the load caps of all nodes depend on the current load of the planning node",
         rule: "all nodes make the same plan",
     },
-    Known {
-        bug: Bug::DigestWithoutTombstones,
+    Entry {
+        bug: PlantedBug::DigestWithoutTombstones,
         name: "digest-without-tombstones",
         what: "digests leave out removed entries",
         rule: "nodes agree on members and registry",
     },
-    Known {
-        bug: Bug::RemovalBeatsConcurrentUpdate,
+    Entry {
+        bug: PlantedBug::RemovalBeatsConcurrentUpdate,
         name: "removal-beats-concurrent-update",
         what: "if an update and a removal of an entry are concurrent, the removal wins",
         rule: "an update beats a concurrent removal",
     },
-    Known {
-        bug: Bug::RumourWithoutAntiEntropy,
+    Entry {
+        bug: PlantedBug::RumourWithoutAntiEntropy,
         name: "rumour-without-anti-entropy",
         what: "a node never gets a write whose rumour it missed",
         rule: "nodes agree on members and registry",
     },
-    Known {
-        bug: Bug::EqualComparedForEver,
+    Entry {
+        bug: PlantedBug::EqualComparedForEver,
         name: "equal-compared-for-ever",
         what: "two nodes compare their registries again and again, although both are equal",
         rule: "a cluster at rest is quiet",
     },
-    Known {
-        bug: Bug::SyncsWithoutLimit,
+    Entry {
+        bug: PlantedBug::SyncsWithoutLimit,
         name: "syncs-without-limit",
         what: "a node syncs at the same time with all peers whose registries differ from its own",
         rule: "messages and queues stay within their limits",
     },
-    Known {
-        bug: Bug::SuspectAskedDirectlyOnly,
+    Entry {
+        bug: PlantedBug::SuspectAskedDirectlyOnly,
         name: "suspect-asked-directly-only",
         what: "a suspect is asked only directly, never through other members",
         rule: "a healthy member is not declared dead",
     },
-    Known {
-        bug: Bug::OldDiskBelieved,
+    Entry {
+        bug: PlantedBug::OldDiskBelieved,
         name: "old-disk-believed",
         what: "a node whose disk was set back continues from the old state",
         rule: "a dot is never used twice",
     },
-    Known {
-        bug: Bug::UnsignedReportsBelieved,
+    Entry {
+        bug: PlantedBug::UnsignedReportsBelieved,
         name: "unsigned-reports-believed",
         what: "a report counts although its node did not sign it (needs --lies forged-tasks)",
         rule: "no node reports for another",
     },
-    Known {
-        bug: Bug::LeaseOutlived,
+    Entry {
+        bug: PlantedBug::LeaseOutlived,
         name: "lease-outlived",
         what: "a node counts on its lease for much longer than the voters that granted it",
         rule: "a singleton never runs twice",
+    },
+    Entry {
+        bug: PlantedBug::WaitCountsAlone,
+        name: "wait-counts-alone",
+        what: "an outage of the switch counts as an absence of the machine with the data",
+        rule: "no acknowledged data is dropped while a reachable machine has it",
+    },
+    Entry {
+        bug: PlantedBug::SickHomeKeepsData,
+        name: "sick-home-keeps-data",
+        what: "data stays on a machine whose engine or disk has failed",
+        rule: "what can run, runs",
+    },
+    Entry {
+        bug: PlantedBug::VotersAskedDirectlyOnly,
+        name: "voters-asked-directly-only",
+        what: "no member passes questions on to a voter behind a NAT",
+        rule: "what can run, runs",
+    },
+    Entry {
+        bug: PlantedBug::SpareVotesAlone,
+        name: "spare-votes-alone",
+        what: "of two machines, the one that runs nothing may be the only voter",
+        rule: "nothing healthy stops without a fault",
+    },
+    Entry {
+        bug: PlantedBug::WaitingTaskUnnoticed,
+        name: "waiting-task-unnoticed",
+        what: "a task that waits for its lease raises no alarm",
+        rule: "lasting trouble raises an alarm",
     },
 ];
 
@@ -135,26 +169,26 @@ pub const fn are_built_in() -> bool {
 
 /// Finds a bug by its name on the command line.
 #[must_use]
-pub fn find(name: &str) -> Option<&'static Known> {
-    ALL.iter().find(|known| known.name == name)
+pub fn named(name: &str) -> Option<&'static Entry> {
+    CATALOG.iter().find(|known| known.name == name)
 }
 
 /// Calls `work` with this bug put back on this thread, or without any bug.
 ///
 /// # Panics
 /// If a bug is given and this build does not contain the bugs.
-pub fn with<T>(bug: Option<Bug>, work: impl FnOnce() -> T) -> T {
-    inject(bug);
+pub fn with_planted<T>(bug: Option<PlantedBug>, work: impl FnOnce() -> T) -> T {
+    plant(bug);
     let result = work();
-    inject(None);
+    plant(None);
     result
 }
 
 #[cfg(feature = "bugs")]
-use shoal_membership::bugs::inject;
+use shoal_membership::bugs::plant;
 
 #[cfg(not(feature = "bugs"))]
-fn inject(bug: Option<Bug>) {
+fn plant(bug: Option<PlantedBug>) {
     assert!(
         bug.is_none(),
         "this program was built without the feature `bugs`"

@@ -5,17 +5,19 @@
 use std::{net::IpAddr, time::Duration};
 
 use shoal_scheduler::{
-    floating::{Action, Keeper, LIFETIME, Mac},
+    floating::{Action, Claim, Keeper, LIFETIME, Mac},
     peer::Input,
 };
 
-use crate::World;
+use crate::{World, audit::Exemption};
 
 const STEP: Duration = Duration::from_millis(20);
 /// Two machines that hear each other may both have the address for this long.
 const DOUBLE_MAX: Duration = Duration::from_secs(3);
 /// A running agent may hear no holder for this long.
 const VACANT_MAX: Duration = Duration::from_secs(10);
+/// The same if it hears at most half of its zone, or if a hostile member claims the address.
+const VACANT_MAX_ALONE: Duration = Duration::from_secs(60);
 
 /// How the rule for floating addresses is broken.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,6 +36,8 @@ struct Card {
     /// With the run of the agent that it belongs to.
     keeper: Option<(u64, Keeper)>,
     power_cuts: u64,
+    /// What the agent was last told, with its run.
+    claim: Option<(u64, Claim)>,
     held_until: Duration,
     double_for: Duration,
     vacant_for: Duration,
@@ -79,13 +83,31 @@ impl Lan {
         let end = world.now() + duration;
         while world.now() < end {
             world.run_for(STEP);
-            for machine in 0..self.cards.len() {
-                if self.drive(world, machine).is_some() {
-                    self.check(world, machine)?;
-                }
+            self.follow(world, STEP)?;
+        }
+        Ok(())
+    }
+
+    /// Lets the keepers act after this time has passed in the world, and checks the rule.
+    pub(crate) fn follow(&mut self, world: &mut World, passed: Duration) -> Result<(), Violation> {
+        for machine in 0..self.cards.len() {
+            if self.drive(world, machine).is_some() {
+                self.check(world, machine, passed)?;
             }
         }
         Ok(())
+    }
+
+    /// Whether this machine hears one that does not hear it, or that hears other machines.
+    fn is_uneven(&self, world: &World, index: usize) -> bool {
+        let hears = |from, to| from == to || self.hears(world, from, to);
+        let mut neighbours =
+            (0..self.cards.len()).filter(|one| hears(*one, index) || hears(index, *one));
+        neighbours.any(|one| {
+            (0..self.cards.len()).any(|third| {
+                hears(third, one) != hears(third, index) || hears(one, third) != hears(index, third)
+            })
+        })
     }
 
     fn hears(&self, world: &World, from: usize, to: usize) -> bool {
@@ -119,6 +141,7 @@ impl Lan {
             if card.keeper.take().is_some() {
                 card.held_until = now;
             }
+            card.claim = None;
             peer.report_claims(Vec::new());
             return None;
         };
@@ -129,8 +152,12 @@ impl Lan {
         };
         let (actions, _) = keeper.tick(advice, now);
         peer.report_claims(vec![keeper.claim()]);
+        let claim = Some((machine.life, keeper.claim()));
         card.keeper = Some((machine.life, keeper));
-        world.input(index, Input::Tick);
+        if card.claim != claim {
+            card.claim = claim;
+            world.input(index, Input::Tick);
+        }
         for action in first.into_iter().chain(actions) {
             match action {
                 Action::Hold => self.cards[index].held_until = now + LIFETIME,
@@ -150,7 +177,7 @@ impl Lan {
         (!advice.is_leaving()).then_some(())
     }
 
-    fn check(&mut self, world: &World, index: usize) -> Result<(), Violation> {
+    fn check(&mut self, world: &World, index: usize, passed: Duration) -> Result<(), Violation> {
         let holders = self.holders(world);
         let others = Vec::from_iter(
             holders
@@ -162,13 +189,33 @@ impl Lan {
         let has_rival = others
             .iter()
             .any(|other| other.peer.is_some() && other.frozen_until <= world.now());
-        let (card, holds) = (&mut self.cards[index], holders.contains(&index));
-        card.double_for = (card.double_for + STEP) * u32::from(holds && has_rival);
-        card.vacant_for = (card.vacant_for + STEP) * u32::from(!holds && others.is_empty());
+        let holds = holders.contains(&index);
+        let is_wrong = if holds { has_rival } else { others.is_empty() }
+            && !world
+                .audit
+                .exempts(Exemption::UnevenLan, self.is_uneven(world, index));
+        let card = &mut self.cards[index];
+        card.double_for = (card.double_for + passed) * u32::from(is_wrong && holds);
+        card.vacant_for = (card.vacant_for + passed) * u32::from(is_wrong && !holds);
         if card.double_for > DOUBLE_MAX {
             return Err(Violation::Double(index));
         }
-        if card.vacant_for > VACANT_MAX {
+        let vacant_for = card.vacant_for;
+        let is_outnumbered = || {
+            let zone = (0..self.cards.len())
+                .filter(|one| world.machines[*one].zone() == world.machines[index].zone());
+            let heard = zone.clone().filter(|one| {
+                *one == index
+                    || (self.hears(world, *one, index) && world.machines[*one].has_agent())
+            });
+            heard.count() * 2 <= zone.count()
+        };
+        let audit = &world.audit;
+        let is_excused = || {
+            audit.exempts(Exemption::SmallSide, is_outnumbered())
+                || audit.exempts(Exemption::Hostile, world.hacked_machine().is_some())
+        };
+        if vacant_for > VACANT_MAX_ALONE || (vacant_for > VACANT_MAX && !is_excused()) {
             return Err(Violation::Vacant(index));
         }
         Ok(())

@@ -8,12 +8,14 @@
     allow(dead_code, reason = "only experiments use some parts of the world")
 )]
 
+mod audit;
 mod backups;
 pub mod bugs;
 #[cfg(feature = "experiments")]
 pub mod chart;
 pub mod checkers;
 mod clock;
+mod compat;
 mod dials;
 mod disk;
 mod event;

@@ -15,7 +15,7 @@ use shoal_scheduler::{
     peer::{Config, Peer, Ticket, Timing},
     placement::{LoadCaps, PLACEMENT_VERSION, Planner},
     registry::Signed,
-    spec::ServiceSpec,
+    spec::{ServiceSpec, zone},
     task::TaskId,
     view::NodeFacts,
 };
@@ -83,6 +83,8 @@ pub struct Machine {
     pub(crate) waiting: VecDeque<Event>,
     /// Whether the machine is behind a NAT, so that no other machine can dial it.
     pub(crate) is_behind_nat: bool,
+    /// Whether its disk is full, and its agent notices that.
+    pub(crate) has_sick_disk: bool,
     /// Whether the machine's current key was admitted to the cluster. The machine that founds the cluster is a member
     /// from the start.
     pub(crate) is_member: bool,
@@ -162,6 +164,7 @@ impl Machine {
             busy_until: Duration::ZERO,
             waiting: VecDeque::new(),
             is_behind_nat: false,
+            has_sick_disk: false,
             is_member: index == 0,
             is_removed: false,
             is_condemned: false,
@@ -185,6 +188,7 @@ impl Machine {
             life: self.life,
             power_cuts: self.power_cuts,
             is_behind_nat: self.is_behind_nat,
+            labels: self.labels.clone(),
             is_member: self.is_member,
             is_condemned: self.is_condemned,
             keys: self.keys,
@@ -238,8 +242,33 @@ impl Machine {
         self.tasks.clear();
         self.volumes.clear();
         self.contents.clear();
+        self.snapshots.clear();
+        self.set_aside = None;
         self.images.clear();
         (self.is_member, self.is_removed, self.is_condemned) = (false, false, false);
+    }
+
+    pub(crate) fn has_lost_engine(&self) -> bool {
+        self.facts
+            .as_ref()
+            .is_some_and(|facts| facts.has_lost_engine())
+    }
+
+    /// The zone in its settings.
+    pub(crate) fn zone(&self) -> &str {
+        self.labels
+            .get(zone::LABEL)
+            .map_or(zone::DEFAULT, String::as_str)
+    }
+
+    /// Whether tasks of this service compete for the same slots on both machines.
+    pub(crate) fn shares_slots(&self, other: &Self, spec: &ServiceSpec) -> bool {
+        self.area(spec) == other.area(spec)
+    }
+
+    /// Its zone, if the service runs in each zone.
+    pub(crate) fn area(&self, spec: &ServiceSpec) -> Option<&str> {
+        spec.is_per_zone().then(|| self.zone())
     }
 
     /// What the agent knows of this machine.

@@ -35,6 +35,16 @@ pub(crate) fn planning(seed: u64) -> u64 {
     mixed(seed, 0x706c_616e)
 }
 
+/// The seed for the features of a run while fuzzing.
+pub(crate) fn features(seed: u64) -> u64 {
+    mixed(seed, 0x6665_6174)
+}
+
+/// The seed for the apps and drills of a run while fuzzing.
+pub(crate) fn drills(seed: u64) -> u64 {
+    mixed(seed, 0x6472_696c)
+}
+
 /// The seed for one kind of act in one step while fuzzing.
 pub(crate) fn step(seed: u64, step: u32, kind: u64) -> u64 {
     mixed(mixed(mixed(seed, 0x7374_6570), u64::from(step)), kind)

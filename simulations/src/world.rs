@@ -10,6 +10,7 @@ pub(crate) mod plans;
 mod power;
 mod prepared;
 mod rivals;
+mod sickness;
 mod snapshots;
 mod steps;
 mod tasks;
@@ -89,7 +90,7 @@ pub struct World {
     cluster: ClusterId,
     indexes: FxHashMap<NodeId, usize>,
     /// The ids that machines had before they were wiped.
-    former_ids: BTreeMap<NodeId, usize>,
+    pub(crate) former_ids: BTreeMap<NodeId, usize>,
     /// Unanswered questions. The key is the asked machine, with its ticket for the question. The value is the asking
     /// machine, the number of its agent's run, and the asking machine's ticket for the question.
     questions: BTreeMap<(usize, Ticket), (usize, u64, Ticket)>,
@@ -107,6 +108,7 @@ pub struct World {
     /// When a refused machine may next learn that it is refused. The key is the refused machine and the machine that
     /// refuses it.
     strangers: BTreeMap<(usize, usize), Duration>,
+    pub(crate) audit: crate::audit::Audit,
     rivalry: rivals::Rivalry,
     reach: Reach,
     connections: Dials,
@@ -163,6 +165,7 @@ impl World {
             thief: thief::Thief::default(),
             hacked: None,
             strangers: BTreeMap::new(),
+            audit: crate::audit::Audit::default(),
             rivalry: rivals::Rivalry::default(),
             reach: Reach::default(),
             connections: Dials::default(),

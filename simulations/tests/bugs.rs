@@ -4,56 +4,84 @@
 //! no longer finds its bug, `shoal-sim fuzz --bug NAME` names other seeds.
 
 use shoal_sim::{
-    bugs::{self, Bug},
-    fuzz::{self, Case},
+    bugs::{self, PlantedBug},
+    fuzz::{self, Case, Feature},
     hostile::Lies,
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(Bug, u64); 17] = [
-    (Bug::IncarnationNotPersisted, 0),
-    (Bug::DotsReused, 2),
-    (Bug::TombstoneDroppedEarly, 16),
-    (Bug::RefutedSuspectToldDead, 1),
-    (Bug::AckBeforeFsync, 0),
-    (Bug::BreakBeforeMake, 0),
-    (Bug::StartsBesideTheOld, 0),
-    (Bug::CapFromLiveAverage, 0),
-    (Bug::DigestWithoutTombstones, 0),
-    (Bug::RemovalBeatsConcurrentUpdate, 4),
-    (Bug::RumourWithoutAntiEntropy, 1),
-    (Bug::EqualComparedForEver, 0),
-    (Bug::SyncsWithoutLimit, 2),
-    (Bug::SuspectAskedDirectlyOnly, 368),
-    (Bug::OldDiskBelieved, 10),
-    (Bug::UnsignedReportsBelieved, 0),
-    (Bug::LeaseOutlived, 7),
+const SEEDS: [(PlantedBug, u64); 22] = [
+    (PlantedBug::IncarnationNotPersisted, 0),
+    (PlantedBug::DotsReused, 2),
+    (PlantedBug::TombstoneDroppedEarly, 16),
+    (PlantedBug::RefutedSuspectToldDead, 1),
+    (PlantedBug::AckBeforeFsync, 0),
+    (PlantedBug::BreakBeforeMake, 0),
+    (PlantedBug::StartsBesideTheOld, 0),
+    (PlantedBug::CapFromLiveAverage, 0),
+    (PlantedBug::DigestWithoutTombstones, 0),
+    (PlantedBug::RemovalBeatsConcurrentUpdate, 10),
+    (PlantedBug::RumourWithoutAntiEntropy, 1),
+    (PlantedBug::EqualComparedForEver, 0),
+    (PlantedBug::SyncsWithoutLimit, 4),
+    (PlantedBug::SuspectAskedDirectlyOnly, 368),
+    (PlantedBug::OldDiskBelieved, 10),
+    (PlantedBug::UnsignedReportsBelieved, 0),
+    (PlantedBug::LeaseOutlived, 7),
+    (PlantedBug::WaitCountsAlone, 24),
+    (PlantedBug::SickHomeKeepsData, 5),
+    (PlantedBug::VotersAskedDirectlyOnly, 20),
+    (PlantedBug::SpareVotesAlone, 9),
+    (PlantedBug::WaitingTaskUnnoticed, 0),
 ];
 /// The number of seeds that are tried for each bug.
 const TRIED: u64 = 10;
 
 #[test]
 fn every_known_bug_is_found_by_its_rule() {
-    for known in &bugs::ALL {
+    let mut missed = Vec::new();
+    for known in bugs::CATALOG {
         let seed = SEEDS.iter().find(|(bug, _)| *bug == known.bug);
         let first = seed.expect(known.name).1;
         // Only a hostile member can use this bug.
         let lies = match known.bug {
-            Bug::UnsignedReportsBelieved => "forged-tasks",
+            PlantedBug::UnsignedReportsBelieved => "forged-tasks",
             _ => "none",
         };
         let lies: Lies = lies.parse().unwrap();
         // Some machines behind NATs never hear each other. This bug shows there, even if nothing else happens.
-        let acts = match known.bug {
-            Bug::SuspectAskedDirectlyOnly => "",
-            _ => "whole",
+        // The drills before the first act find some other bugs.
+        let (acts, features) = match known.bug {
+            PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
+            PlantedBug::WaitCountsAlone => (
+                "",
+                &[Feature::Drills, Feature::Copies, Feature::Outages][..],
+            ),
+            PlantedBug::SickHomeKeepsData => (
+                "",
+                &[Feature::Drills, Feature::Copies, Feature::Sickness][..],
+            ),
+            PlantedBug::VotersAskedDirectlyOnly => (
+                "",
+                &[
+                    Feature::Drills,
+                    Feature::Copies,
+                    Feature::Singletons,
+                    Feature::Nat,
+                ][..],
+            ),
+            PlantedBug::SpareVotesAlone | PlantedBug::WaitingTaskUnnoticed => (
+                "",
+                &[Feature::Drills, Feature::Singletons, Feature::Pair][..],
+            ),
+            _ => ("whole", Feature::STATELESS),
         };
         let mut reports = (first..first + TRIED).map(|seed| {
             let case = Case {
                 script: acts.parse().unwrap(),
                 ..Case::of(seed).with(lies.clone())
             };
-            bugs::with(Some(known.bug), || fuzz::run_case(&case))
+            bugs::with_planted(Some(known.bug), || fuzz::explore(&case, features).report)
         });
         let found = reports.find_map(|report| {
             let violation = report.violation?;
@@ -63,16 +91,17 @@ fn every_known_bug_is_found_by_its_rule() {
             );
             (violation.rule == known.rule).then_some(report.seed)
         });
-        assert!(found.is_some(), "{} is not found", known.name);
+        missed.extend(found.is_none().then_some(known.name));
     }
+    assert_eq!(missed, [""; 0], "these bugs are not found");
 }
 
 #[test]
 fn a_failing_seed_is_shortened_and_still_fails() {
-    let bug = Some(Bug::AckBeforeFsync);
+    let bug = Some(PlantedBug::AckBeforeFsync);
     let whole = Case::of(0);
     let mut progress = |_, _| {};
-    let shortest = bugs::with(bug, || fuzz::minimise(&whole, 60, &mut progress)).unwrap();
+    let shortest = bugs::with_planted(bug, || fuzz::minimise(&whole, 60, &mut progress)).unwrap();
     assert!(shortest.runs <= 60);
     assert!(
         shortest.report.acts.len() < shortest.acts_before,
@@ -88,9 +117,9 @@ fn a_failing_seed_is_shortened_and_still_fails() {
         script: shortest.case.script.to_string().parse().unwrap(),
         ..shortest.case
     };
-    let again = bugs::with(bug, || fuzz::run_case(&case));
+    let again = bugs::with_planted(bug, || fuzz::run_case(&case));
     assert_eq!(again.violation, shortest.report.violation);
-    let none = bugs::with(None, || fuzz::minimise(&whole, 60, &mut progress));
+    let none = bugs::with_planted(None, || fuzz::minimise(&whole, 60, &mut progress));
     assert!(
         none.is_none(),
         "without the bug there is nothing to shorten"
@@ -99,9 +128,9 @@ fn a_failing_seed_is_shortened_and_still_fails() {
 
 #[test]
 fn a_bug_does_not_affect_later_runs_without_it() {
-    let with_none = bugs::with(None, || fuzz::run(0));
+    let with_none = bugs::with_planted(None, || fuzz::run(0));
     assert_eq!(with_none.violation, None);
-    let after_one = bugs::with(Some(Bug::AckBeforeFsync), || fuzz::run(0));
+    let after_one = bugs::with_planted(Some(PlantedBug::AckBeforeFsync), || fuzz::run(0));
     assert_ne!(after_one.violation, None);
     assert_eq!(
         fuzz::run(0).trace,

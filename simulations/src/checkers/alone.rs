@@ -50,7 +50,9 @@ impl Checker for Alone {
             let is_second = |(other, copy): (&TaskId, &SimTask)| {
                 other != id && (copy.report.service, copy.report.slot) == slot
             };
-            let mut machines = 0..world.machines.len();
+            let mut machines = (0..world.machines.len()).filter(|other| {
+                world.machines[machine].shares_slots(&world.machines[*other], &task.spec)
+            });
             if let Some(other) = machines.find(|index| running(world, *index).any(is_second)) {
                 return Err(format!(
                     "n{} started slot {} of {}, which still runs on n{}",

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Happening};
-use crate::World;
+use crate::{World, audit::Exemption};
 
 /// One run of an agent, from its start to its end.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +52,11 @@ impl Checker for Incarnations {
         (last.writes, last.refused) = (now.disk.writes, now.disk.refused);
         // If the disk accepted no write or refused one, the agent may not remember its incarnation.
         let could_persist = now.disk.writes > before.writes && now.disk.refused == before.refused;
-        if could_persist && incarnation <= before.highest {
+        if incarnation <= before.highest
+            && !world
+                .audit
+                .exempts(Exemption::IncarnationUnstored, !could_persist)
+        {
             return Err(format!(
                 "n{} starts with incarnation {incarnation}, though it had {} before",
                 machine + 1,

@@ -5,7 +5,7 @@
 //! - If a slot must never run twice, its task stops when the successor is ready to start.
 //! - In updates, the old task stops first by default, as in Swarm. An update that was ordered during the faults may
 //!   reach a node after their end.
-//! - Singletons stop if most of the voters for leases are gone for good.
+//! - Singletons stop if most voters are gone for good, and tasks with data while it moves. `undisturbed` judges these.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,7 +86,7 @@ impl KeptRunning {
             |report: &TaskReport| ((report.service, report.slot), report.id, report.template);
         let now: BTreeSet<RunningTask> = tasks
             .filter(|task| task.is_running && !ends_by_itself(&task.spec))
-            .filter(|task| !task.spec.is_singleton())
+            .filter(|task| !task.spec.is_singleton() && task.spec.container().mounts.is_empty())
             .map(|task| copy(&task.report))
             .collect();
         let before = self.copies.entry(machine).or_default();
@@ -126,9 +126,17 @@ fn ends_by_itself(spec: &ServiceSpec) -> bool {
 }
 
 /// Whether another machine has a task in this slot that is ready to start, or has started.
-fn has_successor(world: &World, machine: usize, slot: &SlotKey) -> bool {
+pub(super) fn has_successor(world: &World, machine: usize, slot: &SlotKey) -> bool {
+    let own = &world.machines[machine];
+    let spec = own
+        .tasks
+        .values()
+        .find(|task| task.report.service == slot.0)
+        .map(|task| &task.spec);
     let others = world.machines.iter().enumerate();
-    let others = others.filter(|(index, _)| *index != machine);
+    let others = others.filter(|(index, other)| {
+        *index != machine && spec.is_none_or(|spec| own.shares_slots(other, spec))
+    });
     let mut tasks = others
         .filter_map(|(_, other)| other.peer.as_ref())
         .flat_map(Peer::local_tasks);

@@ -1,19 +1,25 @@
-//! The rules that must hold in every run. Each file has one rule and the reason for it, except `forgotten`, which
-//! helps other rules.
+//! The rules that must hold in every run. Each file has one rule and the reason for it, except `forgotten` and
+//! `demand`, which help other rules. `audit.rs` lists the exemptions.
 //!
 //! Safety rules are checked after every event, whatever the faults. Liveness rules are checked after the faults have
 //! stopped and the cluster has had time to recover: see [`crate::fuzz`].
 
 mod acknowledged;
 mod agreement;
+mod alarms;
 mod alone;
 mod bounded;
+mod can_run;
+mod copied;
+mod data;
+mod demand;
 mod demoted;
 mod dots;
 mod forgotten;
 mod fsynced;
 mod healthy;
 mod incarnations;
+mod invariants;
 mod jobs;
 mod kept_running;
 mod limits;
@@ -32,6 +38,7 @@ mod shut_out;
 mod siblings;
 mod signed_reports;
 mod singletons;
+mod undisturbed;
 mod updates;
 
 use shoal_membership::NodeId;
@@ -101,6 +108,11 @@ pub trait Checker {
     fn withstands_lies(&self) -> bool {
         false
     }
+
+    /// Whether it must also hold while a single fault lasts. Such rules compare what users see with what machines do.
+    fn holds_in_drills(&self) -> bool {
+        false
+    }
 }
 
 /// All rules for runs without a hostile member. If several rules are broken at the same moment, the first in this list
@@ -118,6 +130,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(incarnations::Incarnations::default()),
         Box::new(kept_running::KeptRunning::default()),
         Box::new(limits::Limits),
+        Box::new(invariants::Invariants),
         Box::new(lives::Lives::default()),
         Box::new(placement::SamePlan),
         Box::new(once::Once),
@@ -132,6 +145,11 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(siblings::Siblings::default()),
         Box::new(singletons::Singletons::default()),
         Box::new(updates::Updates::default()),
+        Box::new(undisturbed::Undisturbed::default()),
+        Box::new(can_run::CanRun),
+        Box::new(alarms::Alarms),
+        Box::new(data::Data::default()),
+        Box::new(copied::Copied),
     ]
 }
 

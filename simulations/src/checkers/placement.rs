@@ -22,7 +22,16 @@ impl Checker for SamePlan {
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
-        let running = world.running();
+        // Each zone plans its own slots of a service that runs in all zones.
+        world
+            .running_by_zone()
+            .iter()
+            .try_for_each(|running| Self::compare(world, running))
+    }
+}
+
+impl SamePlan {
+    fn compare(world: &World, running: &[usize]) -> Result<(), String> {
         let placement = |index: usize| Some(world.machines[index].peer.as_ref()?.placement());
         let mut placements = running
             .iter()

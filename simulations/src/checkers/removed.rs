@@ -11,7 +11,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::registry::{Actor, Key, Signed};
 
 use super::{Checker, Happening};
-use crate::World;
+use crate::{World, audit::Exemption};
 
 /// An acknowledged removal of an entry.
 #[derive(Debug)]
@@ -105,12 +105,12 @@ impl Checker for Removed {
             for removal in &self.removals {
                 let registry = peer.registry();
                 // A demoted node may have ordered the removal before it heard of its demotion.
-                if registry.trust().changes_of_authority(&removal.author) > 0 {
-                    continue;
-                }
+                let may_be_void = registry.trust().changes_of_authority(&removal.author) > 0;
                 let entry = registry.entry(&removal.key);
                 let mut siblings = entry.into_iter().flat_map(|entry| entry.siblings());
-                if siblings.any(|signed| removal.ends(&signed)) {
+                if siblings.any(|signed| removal.ends(&signed))
+                    && !world.audit.exempts(Exemption::VoidWrite, may_be_void)
+                {
                     return Err(format!(
                         "n{} holds a removed write of {}",
                         index + 1,

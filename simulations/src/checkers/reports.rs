@@ -15,13 +15,29 @@ impl Checker for Reports {
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
-        let machines = world.machines.iter();
-        let peers = machines.filter_map(|machine| machine.peer.as_ref());
-        let mut roots = peers.map(|peer| peer.observed().digests().root());
-        let first = roots.next();
-        match roots.all(|root| Some(root) == first) {
-            true => Ok(()),
-            false => Err("nodes hold different reports".to_owned()),
+        if world.reports_agree() {
+            return Ok(());
         }
+        let held = || {
+            world
+                .machines
+                .iter()
+                .enumerate()
+                .filter_map(|(index, one)| Some((index + 1, one.peer.as_ref()?.observed())))
+        };
+        let lacking = held()
+            .flat_map(|(_, all)| all.records())
+            .find_map(|record| {
+                let (number, all) =
+                    held().find(|(_, all)| all.get(&record.node, record.topic) != Some(record))?;
+                let own = all.get(&record.node, record.topic).map(|own| own.version());
+                Some(format!(
+                    "of topic {} of {}, n{number} has version {own:?}, and another node {:?}",
+                    record.topic.0,
+                    record.node,
+                    record.version()
+                ))
+            });
+        Err(lacking.unwrap_or_default())
     }
 }

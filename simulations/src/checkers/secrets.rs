@@ -4,7 +4,7 @@
 //! Why: when a machine dies, its tasks move to any of these nodes. By then, it is too late to look for a key.
 
 use super::Checker;
-use crate::World;
+use crate::{World, audit::Exemption};
 
 #[derive(Debug)]
 pub(super) struct Secrets;
@@ -25,7 +25,9 @@ impl Checker for Secrets {
                 let mut living = living.filter(|node| !trust.is_demoted(node));
                 let is_lost = !living.any(|node| held.contains(&node));
                 let lacking = wanted.difference(&held).next();
-                if let Some(node) = lacking.filter(|_| !is_lost) {
+                if let Some(node) =
+                    lacking.filter(|_| !world.audit.exempts(Exemption::SecretLost, is_lost))
+                {
                     return Err(format!(
                         "n{}: secret {secret} is not sealed to {node}, which may need it",
                         index + 1

@@ -16,7 +16,7 @@ use std::{
 use shoal_scheduler::{lease::Voters, task::TaskId};
 
 use super::{Checker, Happening};
-use crate::{Machine, SimTask, World};
+use crate::{Machine, SimTask, World, audit::Exemption};
 
 /// A lease that outdated voters have granted ends within this time.
 const LEASE_MAX: Duration = Duration::from_secs(15);
@@ -26,7 +26,7 @@ pub(super) struct Singletons {
     /// The running tasks of singletons on each machine when it was last checked.
     running: BTreeMap<usize, BTreeSet<TaskId>>,
     /// For each service, the highest number of a lease with which a task ran, and the task's machine.
-    highest: BTreeMap<String, (u64, usize)>,
+    highest: BTreeMap<(String, Option<String>), (u64, usize)>,
     /// Machines whose disks were set back.
     set_back: BTreeSet<usize>,
     /// Until this time, a lease that outdated voters have granted may be valid.
@@ -68,10 +68,14 @@ impl Singletons {
     ) -> Result<(), String> {
         let name = &task.spec.name;
         let is_second = |(other, copy): (&TaskId, &SimTask)| other != id && copy.spec.name == *name;
-        let mut machines = 0..world.machines.len();
+        let own = &world.machines[machine];
+        let mut machines = (0..world.machines.len())
+            .filter(|other| own.shares_slots(&world.machines[*other], &task.spec));
         let second = machines.find(|index| running(world, *index).any(is_second));
         let is_excused = self.excused_until.is_some_and(|until| world.now() < until);
-        if let Some(other) = second.filter(|_| !is_excused) {
+        if let Some(other) =
+            second.filter(|_| !world.audit.exempts(Exemption::OldVotes, is_excused))
+        {
             return Err(format!(
                 "n{} started {name}, which still runs on n{}",
                 machine + 1,
@@ -79,17 +83,22 @@ impl Singletons {
             ));
         }
         let number = task.report.lease;
-        let (highest, by) = self.highest.get(name).copied().unwrap_or_default();
+        let key = (name.clone(), own.area(&task.spec).map(str::to_owned));
+        let (highest, by) = self.highest.get(&key).copied().unwrap_or_default();
         let is_next = number > highest || (number == highest && machine == by);
         // Old copies of disks may lack numbers that were used.
-        if !is_next && self.set_back.is_empty() {
+        if !is_next
+            && !world
+                .audit
+                .exempts(Exemption::OldVotes, !self.set_back.is_empty())
+        {
             return Err(format!(
                 "n{} started {name} with lease {number}, but n{} had lease {highest} before",
                 machine + 1,
                 by + 1
             ));
         }
-        self.highest.insert(name.clone(), (number, machine));
+        self.highest.insert(key, (number, machine));
         Ok(())
     }
 }

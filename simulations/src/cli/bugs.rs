@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use shoal_sim::bugs::{self, Bug, COMMAND, Known};
+use shoal_sim::bugs::{self, COMMAND, Entry, PlantedBug};
 
 use super::{note, say};
 
 /// Lists the known bugs.
 pub(crate) fn run() -> ExitCode {
-    for known in &bugs::ALL {
-        let Known {
+    for known in bugs::CATALOG {
+        let Entry {
             name, what, rule, ..
         } = known;
         say(&format!("{name}: {what}; caught by: {rule}"));
@@ -24,8 +24,8 @@ pub(crate) fn run() -> ExitCode {
 }
 
 /// Reads the name of a bug.
-pub(crate) fn parse(name: &str) -> Result<Bug, String> {
-    let known = bugs::find(name).ok_or_else(|| unknown(name))?;
+pub(crate) fn parse(name: &str) -> Result<PlantedBug, String> {
+    let known = bugs::named(name).ok_or_else(|| unknown(name))?;
     match bugs::are_built_in() {
         true => Ok(known.bug),
         false => Err(format!(
@@ -35,13 +35,13 @@ pub(crate) fn parse(name: &str) -> Result<Bug, String> {
 }
 
 /// The option that puts this bug back. It begins with a space, or is empty if there is no bug.
-pub(crate) fn option(bug: Option<Bug>) -> String {
-    let known = bugs::ALL.iter().find(|known| Some(known.bug) == bug);
+pub(crate) fn option(bug: Option<PlantedBug>) -> String {
+    let known = bugs::CATALOG.iter().find(|known| Some(known.bug) == bug);
     known.map_or_else(String::new, |known| format!(" --bug {}", known.name))
 }
 
 fn unknown(name: &str) -> String {
-    let names: Vec<&str> = bugs::ALL.iter().map(|known| known.name).collect();
+    let names: Vec<&str> = bugs::CATALOG.iter().map(|known| known.name).collect();
     let nearest = names.iter().min_by_key(|known| distance(known, name));
     let hint = nearest
         .filter(|known| distance(known, name) <= name.len() / 2)

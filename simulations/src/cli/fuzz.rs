@@ -13,8 +13,8 @@ use std::{
 
 use clap::Args;
 use shoal_sim::{
-    bugs::{self, Bug},
-    fuzz::{self, Case, Report},
+    bugs::{self, PlantedBug},
+    fuzz::{self, Case, Exploration, Feature, Report},
     hostile::Lies,
     marks::{self, MARKS, Reached},
 };
@@ -22,7 +22,7 @@ use shoal_sim::{
 use super::{note, say, seeds::Seeds};
 
 /// The maximum number of failures that are shown. Further failures are only counted.
-const SHOWN_MAX: usize = 20;
+const SHOWN_MAX: usize = 100;
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// Options of `fuzz`.
@@ -42,7 +42,7 @@ pub(crate) struct FuzzArgs {
     machines: Option<usize>,
     /// Put a known bug back, and stop when a seed has found it (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
-    bug: Option<Bug>,
+    bug: Option<PlantedBug>,
     /// Add a hostile member, which has a valid key but lies in these ways: `all`, or names such as
     /// `false-death,old-writes`
     #[arg(long, value_name = "LIES", default_value = "none")]
@@ -59,6 +59,8 @@ struct Total {
     virtual_time: Duration,
     faults: BTreeMap<&'static str, u64>,
     lies: BTreeMap<&'static str, u64>,
+    /// The number of runs with each feature, drill and exemption.
+    covered: BTreeMap<String, u64>,
     marks: Reached,
 }
 
@@ -92,9 +94,10 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                 machines: args.machines,
                 ..Case::of(seed).with(args.lies.clone())
             };
-            let run = || bugs::with(args.bug, || fuzz::run_case(&case));
-            let (report, reached) = marks::reached(run);
-            add(&total, report, &reached, args);
+            let features = Feature::drawn(&case);
+            let run = || bugs::with_planted(args.bug, || fuzz::explore(&case, &features));
+            let (explored, reached) = marks::reached(run);
+            add(&total, &features, explored, &reached, args);
         }
     };
     thread::scope(|scope| {
@@ -122,9 +125,30 @@ fn fresh_seeds() -> std::ops::Range<u64> {
     first..first + 100_000
 }
 
-fn add(total: &Mutex<Total>, report: Report, reached: &[bool; MARKS.len()], args: &FuzzArgs) {
+fn add(
+    total: &Mutex<Total>,
+    features: &[Feature],
+    explored: Exploration,
+    reached: &[bool; MARKS.len()],
+    args: &FuzzArgs,
+) {
     let Ok(mut total) = total.lock() else { return };
     total.marks.add(reached);
+    let features = features
+        .iter()
+        .map(|one| (format!("feature {one:?}").to_lowercase(), true));
+    let drills = explored
+        .drills
+        .keys()
+        .map(|name| (format!("drill {name}"), true));
+    let exemptions = explored
+        .exemptions
+        .iter()
+        .map(|(name, is_used)| (format!("exemption {name}"), *is_used));
+    for (name, occurs) in features.chain(drills).chain(exemptions) {
+        *total.covered.entry(name).or_default() += u64::from(occurs);
+    }
+    let report = explored.report;
     total.seeds += 1;
     total.events += report.events;
     total.virtual_time += report.virtual_time;
@@ -191,6 +215,9 @@ fn conclude(total: Total, started: Instant) -> ExitCode {
     }
     for (lie, count) in &total.lies {
         say(&format!("lie {lie}: {count}"));
+    }
+    for (name, runs) in &total.covered {
+        say(&format!("{name}: in {runs} of {} runs", total.seeds));
     }
     for (mark, runs) in MARKS.iter().zip(total.marks.runs) {
         say(&format!(

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use shoal_sim::{
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
     fuzz::{self, Case, Shortened},
     hostile::Lies,
 };
@@ -28,7 +28,7 @@ pub(crate) struct MinimiseArgs {
     runs: u32,
     /// Put this known bug back (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
-    bug: Option<Bug>,
+    bug: Option<PlantedBug>,
     /// Add a hostile member that lies in these ways (see shoal-sim fuzz --help)
     #[arg(long, value_name = "LIES", default_value = "none")]
     lies: Lies,
@@ -41,7 +41,7 @@ pub(crate) fn run(args: &MinimiseArgs) -> ExitCode {
             note(&format!("{runs} runs; trying with {left} acts"));
         }
     };
-    let shortest = bugs::with(args.bug, || {
+    let shortest = bugs::with_planted(args.bug, || {
         let case = Case {
             machines: args.machines,
             ..Case::of(args.seed).with(args.lies.clone())
@@ -61,7 +61,7 @@ pub(crate) fn run(args: &MinimiseArgs) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn show(shortest: &Shortened, bug: Option<Bug>) {
+fn show(shortest: &Shortened, bug: Option<PlantedBug>) {
     let Shortened { case, report, .. } = shortest;
     for done in &report.acts {
         let (at, what, step) = (done.at.as_secs_f64(), &done.what, done.act.step);

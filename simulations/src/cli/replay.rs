@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use shoal_sim::{
-    bugs::{self, Bug},
+    bugs::{self, PlantedBug},
     fuzz::{self, Case, MACHINES_MAX, MACHINES_MIN, Script},
     hostile::Lies,
     moment,
@@ -69,7 +69,7 @@ pub(crate) struct ReplayArgs {
     script: Script,
     /// Only for fuzz: put this known bug back (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse, conflicts_with = "plan")]
-    bug: Option<Bug>,
+    bug: Option<PlantedBug>,
     /// Only for fuzz: add a hostile member that lies in these ways (see shoal-sim fuzz --help)
     #[arg(
         long,
@@ -141,7 +141,7 @@ fn replay_fuzz(args: &ReplayArgs, seed: u64) -> ExitCode {
         script: args.script.clone(),
         lies: args.lies.clone(),
     };
-    let report = bugs::with(args.bug, || fuzz::run_case(&case));
+    let report = bugs::with_planted(args.bug, || fuzz::run_case(&case));
     for (fault, count) in &report.faults {
         say(&format!("fault {fault}: {count}"));
     }
@@ -152,6 +152,7 @@ fn replay_fuzz(args: &ReplayArgs, seed: u64) -> ExitCode {
         "machines={} orders={}",
         report.machines, report.orders
     ));
+    say(&format!("features {:?}", fuzz::Feature::drawn(&case)).to_lowercase());
     if let Some(violation) = &report.violation {
         let at = violation.at.as_secs_f64();
         say(&format!(

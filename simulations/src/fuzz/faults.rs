@@ -1,10 +1,12 @@
 //! The kinds of faults that can happen in a run.
 //!
-//! A new fault needs a variant of [`Fault`], also in [`Fault::ALL`], and a case in one of the functions that
+//! A new fault needs a variant of [`Fault`], also in [`Fault::ALL`] or [`Fault::of`], and a case in one of the functions that
 //! [`Fault::strike`] calls. These functions have default cases, so the compiler does not report a missing case. A new
 //! fault changes the runs of all seeds.
 
 use shoal_membership::NodeId;
+
+use super::features::{Feature, Features};
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,16 @@ pub(super) enum Fault {
     ClockDrift,
     /// A task fails by itself.
     TaskFailure,
+    /// All machines of a zone lose power.
+    Blackout,
+    /// No machine of a zone reaches any other machine.
+    DeadSwitch,
+    /// A zone is cut off from the others.
+    DeadUplink,
+    /// A container engine dies with its containers.
+    DeadEngine,
+    /// A disk is full, and the agent notices that.
+    SickDisk,
 }
 
 /// What a fault did, as far as the rules have to know.
@@ -102,8 +114,28 @@ impl Fault {
         Self::TaskFailure,
     ];
 
+    /// The faults that only runs with these features have.
+    pub(super) fn of(features: &Features) -> Vec<Self> {
+        let all = [
+            (Feature::Outages, Self::Blackout),
+            (Feature::Outages, Self::DeadSwitch),
+            (Feature::Zones, Self::DeadUplink),
+            (Feature::Sickness, Self::DeadEngine),
+            (Feature::Sickness, Self::SickDisk),
+        ];
+        all.into_iter()
+            .filter(|(feature, _)| features.contains(feature))
+            .map(|(_, fault)| fault)
+            .collect()
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
+            Self::Blackout => "blackout",
+            Self::DeadSwitch => "dead-switch",
+            Self::DeadUplink => "dead-uplink",
+            Self::DeadEngine => "dead-engine",
+            Self::SickDisk => "sick-disk",
             Self::PowerCut => "power-cut",
             Self::AgentKill => "agent-kill",
             Self::Leave => "leave",

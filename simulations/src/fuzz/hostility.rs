@@ -61,7 +61,9 @@ impl Run<'_> {
 
     fn hack(&mut self, rng: &mut ChaCha8Rng) -> bool {
         let running = self.world.running();
-        let machine = running[rng.random_range(0..running.len())];
+        let Some(&machine) = running.get(rng.random_range(0..running.len().max(1))) else {
+            return false;
+        };
         let can_be_removed = running
             .iter()
             .any(|other| *other != machine && self.world.accepts_orders(*other));

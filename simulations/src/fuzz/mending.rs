@@ -15,7 +15,7 @@ pub(super) fn mend_some(world: &mut World, rng: &mut ChaCha8Rng) {
     }
     for index in 0..world.machines.len() {
         if rng.random_bool(0.3) {
-            world.machines[index].mend();
+            world.repair(index);
         }
         if world.machines[index].peer.is_none() && rng.random_bool(0.35) {
             world.boot(index);
@@ -32,7 +32,7 @@ pub(super) fn mend_all(world: &mut World) {
     world.runtime.crash_share = 0.0;
     world.runtime.reject_share = 0.0;
     for index in 0..world.machines.len() {
-        world.machines[index].mend();
+        world.repair(index);
         if world.machines[index].peer.is_none() {
             world.boot(index);
         }

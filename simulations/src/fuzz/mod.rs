@@ -1,22 +1,32 @@
 //! Fuzzing: a random cluster gets random orders and faults. Then the faults stop, and the cluster must recover.
 //!
+//! A run begins with the apps of its [features](Feature), and a single fault (`drills.rs`). Two phases follow.
 //! The first phase tests safety: faults and orders come at random, and rules are checked after every event. The second
 //! phase tests liveness: the faults stop, and every rule must hold within 5 minutes (as in TigerBeetle's VOPR). A seed
 //! gives the same run on every computer, byte for byte. A run that fails can be [shortened](minimise).
 
+mod apps;
 mod disputes;
+mod drills;
 mod faults;
+mod features;
 mod hostility;
 mod mending;
 mod minimise;
 mod orders;
+mod outages;
+mod owners;
 mod roles;
 mod script;
 mod shapes;
 mod striking;
 mod voters;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    time::Duration,
+};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -27,13 +37,16 @@ use self::{
     orders::Orders,
 };
 pub use self::{
+    features::Feature,
     minimise::{Shortened, minimise},
     script::{Act, Kind, Script},
 };
 use crate::{
     World,
+    audit::Drill,
     checkers::{self, Checker, Happening},
     hostile::Lies,
+    lan::Lan,
     streams,
 };
 
@@ -50,9 +63,11 @@ const REST_MAX: Duration = Duration::from_secs(300);
 const REST_LASTS: Duration = Duration::from_secs(60);
 /// How often the rules are checked during the recovery.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the keepers of floating addresses act.
+const LAN_STEP: Duration = Duration::from_millis(100);
 
 /// The minimum number of machines in a cluster.
-pub const MACHINES_MIN: usize = 3;
+pub const MACHINES_MIN: usize = 2;
 /// The maximum number of machines in a cluster.
 pub const MACHINES_MAX: usize = 50;
 
@@ -61,7 +76,7 @@ pub const MACHINES_MAX: usize = 50;
 pub struct Case {
     /// The seed.
     pub seed: u64,
-    /// The number of machines, 3 to 50. If this is `None`, the seed decides.
+    /// The number of machines, 2 to 50. If this is `None`, the seed decides.
     pub machines: Option<usize>,
     /// Which acts take place.
     pub script: Script,
@@ -144,25 +159,62 @@ pub fn run(seed: u64) -> Report {
 /// Runs a case until its end, or until a rule is broken.
 #[must_use]
 pub fn run_case(case: &Case) -> Report {
-    let mut run = Run::new(case);
-    let violation = run.trouble().and_then(|()| run.quiet()).err();
-    Report {
-        seed: case.seed,
-        machines: run.world.machines.len(),
-        orders: run.orders.given,
-        faults: run.faults,
-        lies: run.lies,
-        events: run.world.traffic.events,
-        virtual_time: run.world.now(),
-        trace: run.world.trace,
-        violation,
-        acts: run.acts,
+    explore(case, &Feature::drawn(case)).report
+}
+
+/// The result of a run, and what the run has covered.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Exploration {
+    /// The result.
+    pub report: Report,
+    /// How often each kind of fault has hit the healthy cluster.
+    pub drills: BTreeMap<&'static str, u32>,
+    /// Each exemption from the rules, with whether the run has needed it.
+    pub exemptions: BTreeMap<&'static str, bool>,
+}
+
+/// Runs a case with these features.
+#[must_use]
+pub fn explore(case: &Case, features: &[Feature]) -> Exploration {
+    let mut run = Run::new(case, features.iter().copied().collect());
+    let phases = AssertUnwindSafe(|| {
+        run.begin()?;
+        run.trouble()?;
+        run.quiet()
+    });
+    let result = catch_unwind(phases).unwrap_or_else(|panic| {
+        Err(run.violation(
+            "no node panics",
+            panic.downcast_ref().cloned().unwrap_or_default(),
+        ))
+    });
+    Exploration {
+        drills: run.drills,
+        exemptions: run.world.audit.exemptions(),
+        report: Report {
+            seed: case.seed,
+            machines: run.world.machines.len(),
+            orders: run.orders.given,
+            faults: run.faults,
+            lies: run.lies,
+            events: run.world.traffic.events,
+            virtual_time: run.world.now(),
+            trace: run.world.trace,
+            violation: result.err(),
+            acts: run.acts,
+        },
     }
 }
 
 struct Run<'a> {
     case: &'a Case,
     world: World,
+    features: features::Features,
+    lan: Option<Lan>,
+    drills: BTreeMap<&'static str, u32>,
+    /// When the owners last looked after their machines.
+    tended_at: Duration,
     orders: Orders,
     checkers: Vec<Box<dyn Checker + Send>>,
     /// The kinds of fault that can happen in this run.
@@ -177,14 +229,24 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(case: &'a Case) -> Self {
+    fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    fn new(case: &'a Case, features: features::Features) -> Self {
         let seed = case.seed;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         // Most people have small clusters, and most bugs show there. Large clusters find the rest.
         let drawn = match rng.random_range(0..100) {
-            0..80 => rng.random_range(MACHINES_MIN..8),
+            0..80 => rng.random_range(3..8),
             80..96 => rng.random_range(8..17),
             _ => rng.random_range(17..=MACHINES_MAX),
+        };
+        let drawn = match features.first() {
+            Some(Feature::Pair) => 2,
+            // Each probe through a relay costs signatures.
+            Some(Feature::Nat | Feature::Zones) => drawn.min(9),
+            _ => drawn,
         };
         let machines = case.machines.unwrap_or(drawn);
         let machines = machines.clamp(MACHINES_MIN, MACHINES_MAX);
@@ -198,9 +260,14 @@ impl<'a> Run<'a> {
         for _ in 0..leave_out {
             kinds.swap_remove(rng.random_range(0..kinds.len()));
         }
-        let world = shapes::world(machines, profile, seed, &mut rng);
+        kinds.extend(Fault::of(&features));
+        let world = shapes::world(machines, profile, seed, &features, &mut rng);
         Self {
             case,
+            features,
+            lan: None,
+            drills: BTreeMap::new(),
+            tended_at: Duration::ZERO,
             world,
             orders: Orders::default(),
             checkers: match case.lies.is_any() {
@@ -231,8 +298,8 @@ impl<'a> Run<'a> {
                 break;
             }
             // This cluster may have no target for the selected kinds of fault. So allow all kinds.
-            if has_lasted && self.kinds.len() < Fault::ALL.len() {
-                self.kinds = Fault::ALL.to_vec();
+            if has_lasted {
+                self.kinds = [&Fault::ALL[..], &Fault::of(&self.features)].concat();
             }
             passed += self.step(step)?;
         }
@@ -243,6 +310,7 @@ impl<'a> Run<'a> {
     fn step(&mut self, step: u32) -> Result<Duration, Violation> {
         let mut pause = Duration::ZERO;
         self.world.back_up();
+        self.world.write_everywhere();
         for kind in Kind::ALL {
             if kind == Kind::LateLie {
                 continue;
@@ -252,6 +320,16 @@ impl<'a> Run<'a> {
             let mut rng = ChaCha8Rng::seed_from_u64(stream);
             if kind == Kind::Pause {
                 pause = Duration::from_millis(rng.random_range(0..20_000));
+                // Faults should also hit the few seconds of a move or a restore.
+                if self
+                    .world
+                    .machines
+                    .iter()
+                    .any(|one| !one.contents.is_empty())
+                    && rng.random_bool(0.25)
+                {
+                    pause /= 5;
+                }
             }
             if !self.case.script.has(act) {
                 continue;
@@ -264,7 +342,7 @@ impl<'a> Run<'a> {
                     Some("mend".to_owned())
                 }
                 Kind::Order => {
-                    let given = self.orders.give(&mut self.world, &mut rng);
+                    let given = self.orders.give(&mut self.world, &self.features, &mut rng);
                     given.then(|| "order".to_owned())
                 }
                 Kind::Lie => self.hostile_step(&mut rng).map(str::to_owned),
@@ -285,7 +363,14 @@ impl<'a> Run<'a> {
             return None;
         }
         let fault = self.kinds[rng.random_range(0..self.kinds.len())];
-        let struck = fault.strike(&mut self.world, rng)?;
+        let struck = if Fault::ALL.contains(&fault) {
+            fault.strike(&mut self.world, rng)?
+        } else {
+            let machine = outages::target(&self.world, &self.world.running(), rng)?;
+            tracing::info!(machine = machine + 1, "fault: {}", fault.name());
+            self.hit(fault, machine);
+            Struck::Visibly
+        };
         *self.faults.entry(fault.name()).or_default() += 1;
         match struck {
             Struck::Visibly => {}
@@ -307,11 +392,7 @@ impl<'a> Run<'a> {
         mending::mend_all(&mut self.world);
         self.voters_seen_at = self.world.now();
         self.inform_checkers(&Happening::Quiet);
-        // Only their owners can help these machines: they have to join again, with another node's token.
-        for machine in self.world.unadmitted() {
-            self.world.wipe(machine);
-            self.inform_checkers(&Happening::DiskLost { machine });
-        }
+        self.tended_at = self.world.now();
         self.endure()?;
         self.rest()?;
         self.calm(REST_LASTS)?;
@@ -323,6 +404,10 @@ impl<'a> Run<'a> {
         self.calm(REST_LASTS)?;
         self.rest()?;
         self.inform_checkers(&Happening::Still);
+        self.world.audit.drill = Some(Drill {
+            victims: Vec::new(),
+            is_lossless: true,
+        });
         self.calm(REST_LASTS)?;
         // A node may have just taken a slot over after its hold-down.
         self.rest()
@@ -338,18 +423,30 @@ impl<'a> Run<'a> {
         let end = self.world.now() + REST_MAX;
         loop {
             self.calm(LOOK_EVERY)?;
-            self.replace_lost_voters();
-            self.promote_third_manager();
+            if self.world.audit.drill.is_none() {
+                self.replace_lost_voters();
+                self.promote_third_manager();
+                self.tend_machines();
+            }
+            let used = *self.world.audit.used.get_mut();
             match self.is_at_rest(&counts) {
                 Ok(()) => return Ok(()),
                 Err(violation) if self.world.now() >= end => return Err(violation),
-                Err(_) => {}
+                // Exemptions count only if the rules hold with them.
+                Err(_) => *self.world.audit.used.get_mut() = used,
             }
         }
     }
 
-    fn is_at_rest(&self, counts: &impl Fn(&dyn Checker) -> bool) -> Result<(), Violation> {
+    fn is_at_rest(&mut self, counts: &impl Fn(&dyn Checker) -> bool) -> Result<(), Violation> {
+        self.world.audit.views.clear();
         for checker in self.checkers.iter().filter(|one| counts(one.as_ref())) {
+            if checker.holds_in_drills() && self.world.audit.views.is_empty() {
+                let machines = self.world.machines.iter_mut().enumerate();
+                self.world.audit.views = machines
+                    .filter_map(|(index, one)| Some((index, one.peer.as_mut()?.view())))
+                    .collect();
+            }
             checker
                 .at_rest(&self.world)
                 .map_err(|what| self.violation(checker.name(), what))?;
@@ -359,7 +456,30 @@ impl<'a> Run<'a> {
 
     /// Lets time pass, and checks the rules after every event.
     fn pass(&mut self, duration: Duration) -> Result<(), Violation> {
-        let until = self.world.now() + duration;
+        let mut left = duration;
+        while !left.is_zero() {
+            let step = if self.lan.is_some() {
+                left.min(LAN_STEP)
+            } else {
+                left
+            };
+            left -= step;
+            self.handle_events(self.world.now() + step)?;
+            if let Some(Err(wrong)) = self
+                .lan
+                .as_mut()
+                .map(|lan| lan.follow(&mut self.world, step))
+            {
+                return Err(self.violation(
+                    "one machine of a LAN has the floating address",
+                    wrong.to_string(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_events(&mut self, until: Duration) -> Result<(), Violation> {
         while let Some(machine) = self.world.next_event(until) {
             for index in 0..self.checkers.len() {
                 let checker = &mut self.checkers[index];

@@ -3,7 +3,6 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
-use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::{NewFile, Order, WriteConcern},
     peer::Ticket,
@@ -14,7 +13,11 @@ use shoal_scheduler::{
     view::{ClusterView, NodeView, ServiceView},
 };
 
-use super::roles::about_a_role;
+use super::{
+    apps::about_an_app,
+    features::{Feature, Features},
+    roles::about_a_role,
+};
 use crate::{
     Outcome, World,
     runtime::{CRASHES, ENDS, MISSING},
@@ -23,7 +26,7 @@ use crate::{
 /// Number of different names of services.
 const SERVICES: u32 = 8;
 /// The services from this number on are singletons.
-const FIRST_SINGLETON: u64 = 6;
+const FIRST_SINGLETON: u32 = 6;
 /// Number of different names of secrets.
 const SECRETS: u32 = 3;
 /// Number of different names of jobs. One of the jobs is global.
@@ -43,7 +46,12 @@ pub(super) struct Orders {
 
 impl Orders {
     /// Gives a random order to a running agent. Returns false if none runs.
-    pub(super) fn give(&mut self, world: &mut World, rng: &mut ChaCha8Rng) -> bool {
+    pub(super) fn give(
+        &mut self,
+        world: &mut World,
+        features: &Features,
+        rng: &mut ChaCha8Rng,
+    ) -> bool {
         let running = world.running();
         let chosen = running.get(rng.random_range(0..running.len().max(1)));
         let Some(index) = chosen.copied() else {
@@ -56,12 +64,19 @@ impl Orders {
             return false;
         };
         let view = peer.view();
+        let has = |feature| features.contains(&feature);
+        let names = if has(Feature::Singletons) {
+            SERVICES
+        } else {
+            FIRST_SINGLETON
+        };
         let (order, key) = match rng.random_range(0..21) {
             0 | 1 => about_a_node(&view, rng),
-            20 if may_demote => about_a_role(&view, rng),
-            2 => about_a_secret(&view, rng),
-            3 | 4 => about_a_job(&view, rng),
-            _ => about_a_service(&view, rng),
+            20 if may_demote && has(Feature::Roles) => about_a_role(&view, rng),
+            2 if has(Feature::Secrets) => about_a_secret(&view, rng),
+            3 | 4 if has(Feature::Jobs) => about_a_job(&view, rng),
+            5..12 => about_an_app(&view, rng).unwrap_or_else(|| about_a_service(&view, names, rng)),
+            _ => about_a_service(&view, names, rng),
         };
         let concern = match rng.random_range(0..10) {
             0 => WriteConcern::Local,
@@ -92,7 +107,7 @@ impl Orders {
             Availability::Active => Availability::Drain,
             _ => Availability::Active,
         };
-        let order = set_availability(node.id, node.version, availability);
+        let order = set_availability(node, availability);
         world.order(index, order);
     }
 
@@ -117,29 +132,28 @@ impl Orders {
 }
 
 fn about_a_node(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
-    let nodes: Vec<(NodeId, u64)> = view
-        .nodes
-        .values()
-        .map(|node| (node.id, node.version))
-        .collect();
-    let (node, version) = nodes[rng.random_range(0..nodes.len())];
+    let nodes = Vec::from_iter(view.nodes.values());
+    let node = nodes[rng.random_range(0..nodes.len())];
     let availability = match rng.random_range(0..5) {
         0 => Availability::Drain,
         1 => Availability::Pause,
         _ => Availability::Active,
     };
-    let order = set_availability(node, version, availability);
-    (order, Key::of(kind::NODE, node.to_string()))
+    (
+        set_availability(node, availability),
+        Key::of(kind::NODE, node.id.to_string()),
+    )
 }
 
-fn set_availability(node: NodeId, version: u64, availability: Availability) -> Order {
+fn set_availability(node: &NodeView, availability: Availability) -> Order {
     let spec = NodeSpec {
         availability,
+        labels: node.spec.labels.clone(),
         ..NodeSpec::default()
     };
     Order::UpdateNode {
-        node,
-        version,
+        node: node.id,
+        version: node.version,
         spec,
     }
 }
@@ -216,8 +230,8 @@ fn some_secret(view: &ClusterView, rng: &mut ChaCha8Rng) -> Vec<serde_json::Valu
     })]
 }
 
-fn about_a_service(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
-    let name = format!("s{}", rng.random_range(0..SERVICES));
+fn about_a_service(view: &ClusterView, names: u32, rng: &mut ChaCha8Rng) -> (Order, Key) {
+    let name = format!("s{}", rng.random_range(0..names));
     let mut services = view.services.values();
     let current = services.find(|one| one.spec.name == name);
     let known = current.map(|one| (one.id, one.version));
@@ -273,7 +287,7 @@ fn spec(
         }
     };
     // All releases of a service have the same parallelism, so the limit is known while one update follows another.
-    let number: u64 = name.trim_start_matches('s').parse().unwrap_or(0);
+    let number: u32 = name.trim_start_matches('s').parse().unwrap_or(0);
     let parallelism = match number % 4 {
         3 => 0,
         few => few + 1,
@@ -343,7 +357,7 @@ mod tests {
         let view = view.expect("the agent runs");
         assert_eq!(view.services.len(), SERVICES as usize);
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let orders = (0..1_000).map(|_| about_a_service(&view, &mut rng).0);
+        let orders = (0..1_000).map(|_| about_a_service(&view, SERVICES, &mut rng).0);
         let specs = orders.filter_map(|order| match order {
             Order::UpdateService { spec_json, .. } => spec_json,
             _ => None,

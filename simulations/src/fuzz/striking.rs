@@ -55,7 +55,7 @@ impl Fault {
     fn stop_one(self, world: &mut World, rng: &mut ChaCha8Rng) -> Option<Struck> {
         let index = any_running(world, rng)?;
         let running = world.running().len();
-        if running <= RUNNING_MIN {
+        if running <= RUNNING_MIN.min(world.machines.len() - 1) {
             return None;
         }
         if self.ends_membership() && is_needed(world, index) {
@@ -172,10 +172,7 @@ pub(super) fn is_needed(world: &World, index: usize) -> bool {
 }
 
 fn any_running(world: &World, rng: &mut ChaCha8Rng) -> Option<usize> {
-    let running = world.running();
-    running
-        .get(rng.random_range(0..running.len().max(1)))
-        .copied()
+    super::outages::target(world, &world.running(), rng)
 }
 
 /// Restores a random earlier copy of this machine's disk. Returns `None` if there is no copy, or if somebody has
@@ -222,12 +219,7 @@ fn join_one(world: &mut World, rng: &mut ChaCha8Rng) -> Option<Struck> {
     let outside = |one: &&usize| !world.machines[**one].is_member;
     let all: Vec<usize> = (0..world.machines.len()).collect();
     let newcomer = *all.iter().find(outside)?;
-    // A member may not have heard of its demotion. Whom it admits has to join again, and simulated machines don't.
-    let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
-    let member = world.machines[by].id();
-    if world.accepts_orders(by) && peers.any(|peer| peer.registry().trust().is_demoted(&member)) {
-        return None;
-    }
+
     world.ask_to_join(newcomer, by)?;
     tracing::info!(machine = newcomer + 1, by = by + 1, "fault: join");
     Some(Struck::Visibly)

@@ -22,7 +22,18 @@ impl Run<'_> {
             let voters = peer.and_then(Peer::voters);
             voters.is_some_and(|voters| voters.are_enough)
         };
-        if running.iter().any(has_enough) {
+        // A demoted voter may know newer voters, which no node believes. The order is refused if enough managers can vote.
+        let is_advised = self
+            .world
+            .machines
+            .iter()
+            .flat_map(|one| &one.peer)
+            .flat_map(Peer::local_tasks)
+            .any(|task| {
+                !task.report.state.is_terminal()
+                    && task.report.message.contains("shoal voters start")
+            });
+        if running.iter().any(has_enough) && !is_advised {
             self.voters_seen_at = now;
             return;
         }

@@ -3,7 +3,7 @@
 use rand::RngExt;
 use shoal_membership::{Member, codec};
 use shoal_scheduler::{
-    gossip::{Answer, Differences, MESSAGE_BYTES_MAX, Question},
+    gossip::{Answer, Differences, MESSAGE_BYTES_MAX, Query},
     observed::{RECORD_BYTES_MAX, Record, Topic},
     peer::Input,
 };
@@ -44,13 +44,13 @@ impl Liar<'_> {
     pub(super) fn flood_with_questions(&mut self) -> Option<()> {
         let to = self.any()?;
         let question = match self.rng.random_range(0..3) {
-            0 => Question::Compare {
+            0 => Query::Compare {
                 desired: vec![0; 256],
                 observed: vec![0; 256],
                 members: 0,
             },
-            1 => Question::Hold { writes: Vec::new() },
-            _ => Question::Trade {
+            1 => Query::Hold { writes: Vec::new() },
+            _ => Query::Trade {
                 writes: Vec::new(),
                 records: Vec::new(),
                 members: Vec::new(),

@@ -21,7 +21,7 @@ use rand::{RngExt, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use shoal_membership::{Member, MemberRecord, NodeId, codec};
 use shoal_scheduler::{
-    gossip::{Answer, Heartbeat, Question, Rumour, seal_datagram, seal_message},
+    gossip::{Answer, Heartbeat, Query, Rumour, seal_datagram, seal_message},
     observed::Record,
     peer::{Input, Peer, Ticket},
     registry::SignedBytes,
@@ -131,7 +131,7 @@ impl Liar<'_> {
 
     /// Sends a member list as part of a sync.
     fn send_members(&mut self, members: &[MemberRecord]) -> Option<()> {
-        let question = Question::Trade {
+        let question = Query::Trade {
             writes: Vec::new(),
             records: Vec::new(),
             members: codec::encode(&members.to_vec()),
@@ -144,11 +144,11 @@ impl Liar<'_> {
         Some(())
     }
 
-    fn ask(&mut self, to: usize, question: &Question) {
+    fn ask(&mut self, to: usize, question: &Query) {
         self.ask_repeatedly(to, question, 1);
     }
 
-    fn ask_repeatedly(&mut self, to: usize, question: &Question, times: usize) {
+    fn ask_repeatedly(&mut self, to: usize, question: &Query, times: usize) {
         let bytes = seal_message(question);
         for _ in 0..times {
             let asked = Input::Question {

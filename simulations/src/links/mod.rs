@@ -85,6 +85,20 @@ impl Links {
         self.special.insert((from, to), link);
     }
 
+    /// Sets all links of a machine, in both directions.
+    pub fn set_all_of(&mut self, machine: usize, link: &Link) {
+        for other in (0..self.states.len()).filter(|other| *other != machine) {
+            self.set(machine, other, link.clone());
+            self.set(other, machine, link.clone());
+        }
+    }
+
+    /// Makes the links of a machine like all others again.
+    pub fn unset_all_of(&mut self, machine: usize) {
+        self.special
+            .retain(|(from, to), _| *from != machine && *to != machine);
+    }
+
     /// Changes the current behaviour of one direction of a link.
     pub fn change(&mut self, from: usize, to: usize, change: impl Fn(&mut Link)) {
         let own = self.special.entry((from, to));

@@ -42,6 +42,9 @@ pub use self::{
 };
 use units::Time;
 
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Turn;
+
 /// Something that an experiment measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]

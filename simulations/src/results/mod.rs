@@ -30,3 +30,6 @@ pub use record::{KeptRun, RunRecord, SAMPLES_MAX, Series};
 pub use seeds::SeedRange;
 pub use tables::write_tables;
 pub use value::{Value, number_text};
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::Plan;

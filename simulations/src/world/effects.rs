@@ -221,7 +221,7 @@ impl World {
     }
 
     fn question(&mut self, index: usize, to: NodeId, call: Ticket, bytes: Vec<u8>) {
-        tracing::trace!(%to, "asking: {:?}", gossip::open_message::<gossip::Question>(&bytes));
+        tracing::trace!(%to, "asking: {:?}", gossip::open_message::<gossip::Query>(&bytes));
         self.traffic.message(bytes.len());
         let (from, life) = (self.machines[index].id(), self.machines[index].life);
         let Some(to) = self.way_to(index, to) else {

@@ -29,6 +29,15 @@ impl World {
             .collect()
     }
 
+    pub(crate) fn running_by_zone(&self) -> Vec<Vec<usize>> {
+        let is_same =
+            |one: &usize, other: &usize| self.machines[*one].zone() == self.machines[*other].zone();
+        self.running()
+            .chunk_by(is_same)
+            .map(<[usize]>::to_vec)
+            .collect()
+    }
+
     /// Whether a machine accepts orders from people: its agent runs and knows of no demotion of this machine.
     #[must_use]
     pub fn accepts_orders(&self, index: usize) -> bool {

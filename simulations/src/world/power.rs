@@ -35,6 +35,9 @@ impl World {
         self.machines[index].is_removed = false;
         self.machines[index].start_agent(index, &birth, self.now);
         self.carry_out(index);
+        if self.machines[index].has_sick_disk {
+            self.set_disk_sick(index, true);
+        }
     }
 
     /// Kills the agent (SIGKILL). Its tasks keep running.
@@ -96,6 +99,10 @@ impl World {
     /// addresses during a partition could never find each other again.
     pub fn forward_old_addresses(&mut self) {
         self.reach.old_addresses_lead = true;
+    }
+
+    pub(crate) fn forget_old_addresses(&mut self) {
+        self.reach.old_addresses_lead = false;
     }
 
     fn moved(&mut self, index: usize) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use shoal_membership::{Addresses, Member, MemberRecord, Profile, PublicKey, codec};
 use shoal_scheduler::spec::NodeSpec;
 use shoal_scheduler::{
-    gossip::{Question, Rumour, seal_message},
+    gossip::{Query, Rumour, seal_message},
     observed::{Phase, Record, Refusal, Status, Topic},
     payload::TokenRecord,
     peer::{Config, Effect, Input, Memory, Peer, Snapshot, Ticket},
@@ -169,7 +169,7 @@ impl World {
             let bytes = seal_message(&rumour);
             peer.handle(Input::Rumour { from, bytes }, now);
         }
-        let question = Question::Trade {
+        let question = Query::Trade {
             writes: Vec::new(),
             records: Vec::new(),
             members: codec::encode(&self.first_members(count)),

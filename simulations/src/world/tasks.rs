@@ -44,6 +44,7 @@ impl World {
 
     pub(super) fn start_task(&mut self, index: usize, start: TaskStart) {
         let id = start.report.id;
+        tracing::debug!(machine = index + 1, service = start.spec.name, task = %id, "task starts");
         let machine = &mut self.machines[index];
         let image = start.spec.container().image.clone();
         let command = start
@@ -86,12 +87,14 @@ impl World {
         let Some(task) = machine.tasks.get_mut(&id) else {
             return;
         };
+        tracing::debug!(machine = index + 1, service = task.spec.name, task = %id, "task stops");
         task.is_over = true;
         let delay = between(&self.runtime.stop, &mut machine.rng);
         self.schedule(delay, index, EventKind::Runtime(id, TaskState::Complete));
     }
 
     pub(super) fn task_changes(&mut self, index: usize, id: TaskId, state: TaskState) {
+        let has_lost_engine = self.machines[index].has_lost_engine();
         let Some(task) = self.machines[index].tasks.get_mut(&id) else {
             return;
         };
@@ -105,6 +108,9 @@ impl World {
         match state {
             TaskState::Failed => self.end_task(index, id, state, "task: non-zero exit (1)"),
             TaskState::Rejected => self.end_task(index, id, state, "No such image"),
+            TaskState::Running if has_lost_engine && !task.spec.container().is_process() => {
+                self.end_task(index, id, TaskState::Orphaned, "no answer")
+            }
             TaskState::Running => match self.mount_volumes(index, id) {
                 Some(refusal) => self.end_task(index, id, TaskState::Rejected, &refusal),
                 None => {
@@ -174,6 +180,7 @@ impl World {
         error: &str,
         exit_code: Option<i32>,
     ) {
+        tracing::debug!(machine = index + 1, %task, ?state, error, "task changes");
         let change = Self::change(task, state, error, exit_code);
         self.input(index, Input::Task(change));
     }

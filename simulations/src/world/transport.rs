@@ -164,7 +164,10 @@ impl World {
         let knows_address = self.machines[from]
             .disk
             .whereabouts(&self.machines[to].id())
-            .is_some_and(|all| all.iter().any(|one| one == self.machines[to].address(to)));
+            .is_some_and(|all| {
+                self.reach.old_addresses_lead
+                    || all.iter().any(|one| one == self.machines[to].address(to))
+            });
         if !(self.can_talk(key) && (is_renewal || is_open && knows_address)) {
             return None;
         }

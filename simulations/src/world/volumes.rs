@@ -12,6 +12,20 @@ use super::World;
 use crate::{Contents, event::EventKind, machine::Origin, runtime::between};
 
 impl World {
+    /// Lets all running tasks write to their volumes, if their disks have room.
+    pub(crate) fn write_everywhere(&mut self) {
+        for index in 0..self.machines.len() {
+            let machine = &self.machines[index];
+            let running = machine
+                .tasks
+                .values()
+                .filter(|task| task.is_running && !machine.disk.is_full);
+            for task in Vec::from_iter(running.map(|task| task.report.id)) {
+                self.write_data(index, task);
+            }
+        }
+    }
+
     /// Lets a task write to its volumes.
     pub(super) fn write_data(&mut self, index: usize, id: TaskId) {
         let machine = &mut self.machines[index];

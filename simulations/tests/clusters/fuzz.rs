@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p shoal-sim -- fuzz` runs many more seeds. Seeds that once found a bug are listed in `FOUND`.
 
-use shoal_sim::fuzz::{self, Case};
+use shoal_sim::fuzz::{self, Case, Feature};
 
 /// Seeds that found a bug, with a description. A seed's run changes with the fuzzer, so each bug also has a test of its
 /// own, for example `a_start_that_outlives_its_agent_makes_no_second_copy` in `simulations/tests/clusters/cluster.rs`.
@@ -53,7 +53,11 @@ const FOUND: [(u64, &str); 9] = [
 ];
 
 fn passes(seed: u64) {
-    let report = fuzz::run(seed);
+    passes_with(seed, Feature::STATELESS);
+}
+
+fn passes_with(seed: u64, features: &[Feature]) {
+    let report = fuzz::explore(&Case::of(seed), features).report;
     assert_eq!(report.violation, None, "seed {seed}");
     assert!(
         report.orders >= 20 && report.faults.len() >= 5,
@@ -65,7 +69,7 @@ fn passes(seed: u64) {
 #[test]
 fn clusters_recover_from_any_faults() {
     for seed in 0..4 {
-        passes(seed);
+        passes_with(seed, &Feature::drawn(&Case::of(seed)));
     }
 }
 
@@ -85,7 +89,10 @@ fn two_managers_that_disagree_about_each_other_need_a_third_one() {
         script: "o0,s17,o17".parse().unwrap(),
         ..Case::of(500_135)
     };
-    assert_eq!(fuzz::run_case(&case).violation, None);
+    assert_eq!(
+        fuzz::explore(&case, Feature::STATELESS).report.violation,
+        None
+    );
 }
 
 /// In the first run, a paused node keeps a task that no plan has. In the second, all managers are wiped, and most voters
@@ -122,5 +129,27 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "f79deefd2e6464ce");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "df260f27f0ee9c58");
+}
+
+/// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
+#[test]
+fn voters_take_over_again_after_the_only_manager_has_forgotten_that_they_did() {
+    passes_with(3_021, &Feature::drawn(&Case::of(3_021)));
+}
+
+/// A worker drops a write that a purge covers, and a new node syncs with it.
+#[test]
+fn a_new_node_gets_a_write_that_a_worker_has_dropped() {
+    passes_with(281, &Feature::drawn(&Case::of(281)));
+}
+
+/// Two new nodes have different plans when a service with a volume is created.
+#[test]
+fn the_first_data_of_a_service_is_created_on_one_node() {
+    let case = Case {
+        machines: Some(3),
+        ..Case::of(4_121)
+    };
+    assert_eq!(fuzz::run_case(&case).violation, None);
 }

@@ -3,7 +3,7 @@
 //! `cargo run --release -p shoal-sim -- fuzz --lies all` runs many more seeds.
 
 use shoal_sim::{
-    fuzz::{self, Case},
+    fuzz::{self, Case, Feature},
     hostile::{Lie, Lies},
 };
 
@@ -14,11 +14,15 @@ fn replays(seed: u64, script: &str) {
         script: script.parse().expect("a valid script"),
         ..Case::of(seed).with(Lies::all())
     };
-    assert_eq!(fuzz::run_case(&case).violation, None, "seed {seed}");
+    assert_eq!(
+        fuzz::explore(&case, Feature::STATELESS).report.violation,
+        None,
+        "seed {seed}"
+    );
 }
 
 fn withstands(seed: u64, lies: Lies) -> fuzz::Report {
-    let report = fuzz::run_case(&Case::of(seed).with(lies.clone()));
+    let report = fuzz::explore(&Case::of(seed).with(lies.clone()), Feature::STATELESS).report;
     assert_eq!(report.violation, None, "seed {seed} --lies {lies}");
     report
 }
@@ -59,7 +63,10 @@ fn invented_topics_do_not_crowd_out_what_nodes_must_know_of_each_other() {
         script: "o0,p1,s2,p5,l5,m6,l6,o64".parse().unwrap(),
         ..Case::of(40_290).with(Lies::all())
     };
-    assert_eq!(fuzz::run_case(&case).violation, None);
+    assert_eq!(
+        fuzz::explore(&case, Feature::STATELESS).report.violation,
+        None
+    );
 }
 
 #[test]

@@ -94,17 +94,20 @@ fn voters_that_can_not_reach_each_other_rarely_ask_for_a_change() {
 }
 
 #[test]
-fn a_singleton_waits_if_all_machines_that_may_run_it_reach_too_few_voters() {
+fn a_singleton_runs_on_if_its_machine_reaches_most_voters_only_through_another_one() {
     let (mut world, _) = with_bot(5, 1);
     change_node(&mut world, 0, 0, |spec| {
         spec.availability = Availability::Drain
     });
+    world.run_for(MINUTE);
+    let before = world.running_tasks("bot");
+    assert_eq!(before.len(), 1);
     for index in 1..5 {
         world.put_behind_nat(index);
     }
     world.run_for(MINUTE * 5);
     stays_quiet(&mut world, 4);
-    assert!(world.running_tasks("bot").is_empty());
+    assert_eq!(world.running_tasks("bot"), before);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod outages;
 mod projects;
-mod random;
+
 mod settings;
 mod sickness;
 

@@ -1,7 +1,5 @@
 //! Slots that take their data along when they move on purpose.
 
-mod random;
-
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -16,7 +14,6 @@ use shoal_scheduler::{
 use shoal_sim::{Outcome, World};
 
 use crate::ordering::ordered;
-pub(crate) use random::{mend, run_seeds};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The service `db` writes to the volume `data`.
@@ -383,5 +380,36 @@ fn an_order_is_refused_if_the_task_could_not_run_on_the_other_machine() {
             panic!("the order is accepted");
         };
         assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn services_with_one_volume_start_on_one_machine_although_the_first_is_still_pulling() {
+    for seed in 0..8 {
+        let mut world = World::cluster(5, Profile::Lan, seed);
+        world.runtime.pull = SECOND * 5..=SECOND * 20;
+        for name in [DB, "backup"] {
+            let (mut spec, labels) = (
+                spec(name, &[]),
+                json!({"com.docker.stack.namespace": "app"}),
+            );
+            spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] =
+                json!({"Labels": labels});
+            spec["Labels"] = labels;
+            ordered(
+                &mut world,
+                0,
+                Order::CreateService {
+                    spec_json: spec.to_string(),
+                },
+            );
+            pass(&mut world, SECOND);
+        }
+        pass(&mut world, SECOND * 90);
+        assert_eq!(
+            places(&world),
+            [world.running_tasks("backup")[0].0],
+            "seed {seed}"
+        );
     }
 }

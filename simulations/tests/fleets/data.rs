@@ -223,3 +223,30 @@ fn a_cut_off_shop_restores_a_copy_if_the_home_does_not_boot_after_a_blackout() {
     let new = tills(&world, 1)[0].0;
     assert!(world.machines[new].contents["data"].writes.contains(&first));
 }
+
+#[test]
+fn a_worker_carries_out_the_move_that_a_neighbour_orders() {
+    let mut world = workers_with(&with_copies(), 1);
+    let home = tills(&world, 1)[0].0;
+    let to = home % 3 + 1;
+    change_node(&mut world, to, |spec| spec.role = NodeSpec::MANAGER.into()).unwrap();
+    world.run_for(SECOND * 10);
+    let (service, node) = (
+        *view(&mut world, to).services.keys().next().unwrap(),
+        Some(world.machines[to].id()),
+    );
+    world.order(
+        to,
+        Order::MoveVolume {
+            service,
+            slot: shoal_scheduler::task::Slot::Number(1),
+            node,
+            rate_max: 0,
+        },
+    );
+    world.run_for(MINUTE);
+    assert_eq!(
+        Vec::from_iter(tills(&world, 1).iter().map(|till| till.0)),
+        [to]
+    );
+}

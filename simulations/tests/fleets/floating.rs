@@ -1,6 +1,5 @@
 //! Floating addresses, at home and in shops.
 
-use rand::{RngExt, SeedableRng};
 use shoal_scheduler::spec::Availability;
 use shoal_sim::lan::Lan;
 
@@ -123,34 +122,6 @@ fn a_drain_and_a_shutdown_hand_the_address_over_without_a_gap() {
         home.world.leave(1 - first);
         assert!((0..100).all(|_| !home.holders_after(SECOND / 50).is_empty()));
         assert_eq!(home.holder_after(0), first);
-    }
-}
-
-/// For a longer search, set `SHOAL_SEEDS`.
-#[test]
-fn random_faults_leave_one_holder() {
-    for seed in 0..setting("SHOAL_SEEDS", 20) {
-        let mut rng = rand_xoshiro::SplitMix64::seed_from_u64(seed);
-        let machines = rng.random_range(2..=5);
-        let mut home = Home::of(machines, seed);
-        home.holder_after(4);
-        for _ in 0..20 {
-            let holders = home.holders_after(Duration::from_millis(rng.random_range(0..12_000)));
-            let machine = holders
-                .first()
-                .copied()
-                .filter(|_| rng.random())
-                .unwrap_or(rng.random_range(0..machines));
-            match rng.random_range(0..7) {
-                _ if home.world.machines[machine].peer.is_none() => home.world.boot(machine),
-                0 => drop(home.world.cut_power(machine)),
-                1 => home.world.kill_agent(machine),
-                2 => home.world.freeze(machine, SECOND * rng.random_range(1..20)),
-                3 => home.world.leave(machine),
-                4 => home.isolate(machine),
-                _ => home.world.links.mend(),
-            }
-        }
     }
 }
 

@@ -142,3 +142,84 @@ fn a_voter_with_an_old_disk_does_not_grant_a_lease_twice() {
     assert!(world.runs_exactly("bot", 1));
     assert_ne!(world.machines[restored].disk.voter().store, before);
 }
+
+/// Creates a singleton that may run only on this machine, and has the machine's name.
+fn pin_bot(world: &mut World, machine: usize) -> String {
+    let (mut spec, name) = (
+        super::bot(true).parse::<serde_json::Value>().expect("JSON"),
+        format!("n{}", machine + 1),
+    );
+    spec["Name"] = json!(name);
+    spec["TaskTemplate"]["Placement"] = json!({"Constraints": [format!("node.hostname=={name}")]});
+    order(
+        world,
+        machine,
+        Order::CreateService {
+            spec_json: spec.to_string(),
+        },
+    )
+    .expect("the order is accepted");
+    assert!(world.run_until(TAKEOVER, |world| world.runs_exactly(&name, 1)));
+    name
+}
+
+#[test]
+fn of_two_machines_each_goes_on_with_its_singleton_when_the_other_dies() {
+    for (home, both_run) in [(0, false), (1, false), (0, true), (1, true)] {
+        let mut world = World::cluster(2, Profile::Lan, 1);
+        let name = pin_bot(&mut world, home);
+        if both_run {
+            pin_bot(&mut world, 1 - home);
+            pass(&mut world, SECOND * 15);
+        }
+        let before = world.running_tasks(&name);
+        world.cut_power(1 - home);
+        pass(&mut world, GROWTH);
+        assert_eq!(world.running_tasks(&name), before, "{home} {both_run}");
+        world.end_task(
+            home,
+            before[0].1,
+            shoal_scheduler::task::TaskState::Failed,
+            "exit 1",
+        );
+        assert!(world.run_until(TAKEOVER, |world| world.runs_exactly(&name, 1)));
+    }
+}
+
+#[test]
+fn a_second_after_the_third_machine_has_joined_the_founder_may_die() {
+    let mut world = World::cluster(3, Profile::Lan, 1);
+    pass(&mut world, SECOND);
+    world.cut_power(0);
+    pin_bot(&mut world, 1);
+}
+
+#[test]
+fn users_are_warned_if_a_singleton_on_a_worker_would_depend_on_one_manager() {
+    for (machines, role, is_warned) in [
+        (2, "worker", true),
+        (2, "manager", false),
+        (4, "worker", false),
+    ] {
+        let mut world = World::cluster(machines, Profile::Lan, 1);
+        pass(&mut world, SECOND * 5);
+        change_node(&mut world, 0, 1, |spec| spec.role = NodeSpec::WORKER.into());
+        pass(&mut world, SECOND * 5);
+        let mut spec: serde_json::Value = super::bot(true).parse().unwrap();
+        spec["TaskTemplate"]["Placement"] = json!({"Constraints": [format!("node.role=={role}")]});
+        let ticket = world.order(
+            0,
+            Order::CreateService {
+                spec_json: spec.to_string(),
+            },
+        );
+        let Some(shoal_sim::Outcome::Ordered(Ok(receipt))) = world.outcome(0, ticket) else {
+            panic!("the order was not accepted");
+        };
+        assert_eq!(
+            receipt.warnings.concat().contains("workers don't vote"),
+            is_warned,
+            "{receipt:?}"
+        );
+    }
+}

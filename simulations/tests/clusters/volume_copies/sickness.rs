@@ -122,3 +122,30 @@ fn a_dead_voter_that_keeps_data_on_a_full_disk_is_named() {
     pass(&mut world, SECOND * 60);
     assert_warns(&mut world, 1, "until you start n3");
 }
+
+#[test]
+fn a_report_of_an_earlier_run_does_not_keep_nodes_syncing() {
+    let (mut world, _) = with_uncopied_write(1);
+    set_full(&mut world, 1, true);
+    pass(&mut world, SECOND * 5);
+    world.kill_agent(1);
+    world.machines[1].disk.is_full = false;
+    world.boot(1);
+    pass(&mut world, SECOND * 60);
+    assert!(world.reports_agree());
+}
+
+#[test]
+fn an_engine_that_returns_while_its_loss_is_being_written_counts_as_back() {
+    for is_full in [false, true] {
+        let mut world = World::cluster(1, Profile::Lan, 1);
+        world.machines[0].disk.is_full = is_full;
+        for is_lost in [true, false] {
+            set_engine_lost(&mut world, 0, is_lost);
+        }
+        pass(&mut world, SECOND);
+        world.machines[0].disk.is_full = false;
+        pass(&mut world, SECOND * 60);
+        assert_eq!(view(&mut world, 0).troubles(Duration::ZERO), []);
+    }
+}

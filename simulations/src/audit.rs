@@ -1,0 +1,102 @@
+//! What the fuzzer and its rules share during a run: the present drill, what users see, and which exemptions were needed.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use shoal_scheduler::view::ClusterView;
+
+macro_rules! exemptions {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
+        /// A reason for which a rule accepts what it otherwise forbids.
+        #[derive(Clone, Copy, Debug)]
+        pub(crate) enum Exemption {
+            $($(#[$doc])* $variant,)*
+        }
+
+        const NAMES: &[&str] = &[$($name),*];
+    };
+}
+
+exemptions! {
+    /// No living manager can open a secret of the service.
+    SecretLost = "secret-lost",
+    /// A hostile member runs the slot, or has lied about the matter.
+    Hostile = "hostile-member",
+    /// No manager is left to start new voters, or to record the end of an update.
+    NoManager = "no-manager-left",
+    /// The drill has hit at least half of the machines that may vote.
+    NoMajority = "no-majority",
+    /// A paused node keeps a task.
+    Paused = "kept-by-paused-node",
+    /// An update waits for a slot that no node can run.
+    UpdateWaits = "update-waits",
+    /// A voter has an old copy of its disk.
+    OldVotes = "votes-on-old-disk",
+    /// A disk has lost the incarnations that its node has used.
+    IncarnationUnstored = "incarnation-not-stored",
+    /// A demoted or removed node has signed the write.
+    VoidWrite = "write-of-demoted-node",
+    /// The machine with the data can't run tasks, and may not hand the data over.
+    DataStranded = "data-stranded",
+    /// The machine with the newest data was out of reach, or has lost it.
+    HomeGone = "home-gone",
+    /// A disk has lost the entry that says where the data is.
+    HomeForgotten = "home-forgotten",
+    /// A whole zone is silent. That raises no alarm.
+    SilentZone = "silent-zone",
+    /// On a LAN, some machines hear only a part of those that their neighbours hear.
+    UnevenLan = "uneven-lan",
+    /// A machine that hears at most half of its zone first doubts its own network card, and takes the address later.
+    SmallSide = "small-side-of-lan",
+    /// The machine with the data was lost. Only a person may use or delete the older data that another machine has.
+    OldData = "old-data-in-the-way",
+}
+
+/// One fault that hits a healthy cluster, and lasts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Drill {
+    /// The machines that it hits.
+    pub(crate) victims: Vec<usize>,
+    /// Whether the machines with data stay within reach, or all return within the time of a boot.
+    pub(crate) is_lossless: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Audit {
+    /// Without victims while nothing happens at all. `None` while there are orders and random faults.
+    pub(crate) drill: Option<Drill>,
+    /// The views of the running agents, by machine.
+    pub(crate) views: BTreeMap<usize, Arc<ClusterView>>,
+    /// A bit for each exemption. Rules only read the world.
+    pub(crate) used: AtomicU64,
+}
+
+impl Audit {
+    /// Returns `applies`, and counts the exemption if it does. Call this only if the rule would fail otherwise.
+    pub(crate) fn exempts(&self, exemption: Exemption, applies: bool) -> bool {
+        self.used
+            .fetch_or(u64::from(applies) << exemption as u8, Ordering::Relaxed);
+        applies
+    }
+
+    /// The name of each exemption, with whether it was needed.
+    pub(crate) fn exemptions(&self) -> BTreeMap<&'static str, bool> {
+        let used = self.used.load(Ordering::Relaxed);
+        NAMES
+            .iter()
+            .enumerate()
+            .map(|(bit, name)| (*name, used >> bit & 1 == 1))
+            .collect()
+    }
+
+    pub(crate) fn is_victim(&self, machine: usize) -> bool {
+        self.drill
+            .as_ref()
+            .is_some_and(|drill| drill.victims.contains(&machine))
+    }
+}

@@ -1,0 +1,121 @@
+//! A service runs all its tasks as long as a healthy machine may run them.
+//!
+//! Why: other rules compare the tasks with the plan, so they miss a plan that gives up too early.
+
+use shoal_membership::NodeId;
+
+use super::{
+    Checker,
+    demand::{Shortage, electorate, has_unrelated_data, shortages},
+};
+use crate::{World, audit::Exemption};
+
+#[derive(Debug)]
+pub(super) struct CanRun;
+
+impl Checker for CanRun {
+    fn name(&self) -> &'static str {
+        "what can run, runs"
+    }
+
+    fn holds_in_drills(&self) -> bool {
+        true
+    }
+
+    fn at_rest(&self, world: &World) -> Result<(), String> {
+        let Some(short) = shortages(world)
+            .into_iter()
+            .find(|one| !one.hosts.is_empty() && !is_excused(world, one))
+        else {
+            return Ok(());
+        };
+        Err(format!(
+            "n{} is healthy, but {}",
+            short.hosts[0] + 1,
+            short.words(world)
+        ))
+    }
+}
+
+fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
+    let (audit, spec, host) = (&world.audit, &short.service.spec, short.hosts[0]);
+    let managers = Vec::from_iter(
+        world
+            .running()
+            .into_iter()
+            .filter(|one| world.accepts_orders(*one)),
+    );
+    let can_seal = |node: &NodeId| {
+        managers
+            .iter()
+            .any(|one| world.machines[*one].id() == *node)
+    };
+    let lacks_key = world.machines[host].peer.iter().any(|peer| {
+        peer.without_a_key(&can_seal)
+            .any(|id| id == short.service.id)
+    });
+    let voters = electorate(world, host, spec);
+    let failed = voters
+        .iter()
+        .map(|one| &world.machines[*one])
+        .filter(|one| !one.has_agent() || one.has_sick_disk)
+        .count();
+    audit.exempts(Exemption::SecretLost, lacks_key)
+        || audit.exempts(
+            Exemption::NoManager,
+            spec.needs_lease() && managers.is_empty(),
+        )
+        || audit.exempts(
+            Exemption::NoMajority,
+            spec.needs_lease() && failed > 0 && failed * 2 >= voters.len(),
+        )
+        || audit.exempts(Exemption::DataStranded, is_stranded(world, short))
+        || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
+}
+
+/// Whether each host has a leftover of the volume from which the present data, if there is any, does not descend.
+fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
+    let has_lost_machine = !world.former_ids.is_empty() || world.hacked_machine().is_some();
+    has_lost_machine
+        && short
+            .hosts
+            .iter()
+            .all(|host| has_unrelated_data(world, &world.machines[*host], &short.service.spec))
+}
+
+/// Whether the service's data is on no host, and may not go to one by itself.
+fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
+    let spec = &short.service.spec;
+    let Some(volume) = spec.container().mounts.first().map(|mount| &mount.source) else {
+        return false;
+    };
+    let area = (0..world.machines.len())
+        .filter(|one| world.machines[*one].shares_slots(&world.machines[short.hosts[0]], spec));
+    let homes = Vec::from_iter(area.filter(|one| {
+        world.machines[*one]
+            .contents
+            .get(volume)
+            .is_some_and(|data| data.copy_of.is_none())
+    }));
+    let view = &world.audit.views[&short.hosts[0]];
+    let node = |index: &usize| view.nodes.get(&world.machines[*index].id());
+    // Workers neither hand data over nor get any, except inside their zone.
+    let is_trusted =
+        |index: &usize| spec.is_per_zone() || node(index).is_some_and(|node| !node.is_demoted);
+    let has_heir = short.hosts.iter().any(is_trusted);
+    let is_stuck = |home: &usize| {
+        let machine = &world.machines[*home];
+        let has_failed = !machine.has_agent() || machine.has_lost_engine() || machine.has_sick_disk;
+        let is_paused = node(home).is_some_and(|node| {
+            node.spec.availability == shoal_scheduler::spec::Availability::Pause
+        });
+        !short.hosts.contains(home)
+            && (is_paused
+                || !has_heir
+                || !is_trusted(home)
+                || has_failed && spec.copies().is_none())
+    };
+    homes.iter().any(is_stuck)
+        || homes.is_empty()
+            && (!has_heir || !world.running().iter().any(|one| world.accepts_orders(*one)))
+}

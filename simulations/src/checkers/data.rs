@@ -1,0 +1,265 @@
+//! Only one machine writes to a volume, and it has all earlier writes. The exception is a restore while the machine with
+//! these writes is out of reach. That machine then keeps them, and says so.
+//!
+//! Why: an app has told its users that these writes are safe.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use shoal_membership::NodeId;
+use shoal_scheduler::task::TaskId;
+
+use super::{Checker, Happening};
+use crate::{Machine, SimTask, World, audit::Exemption, links::Loss, machine::Origin};
+
+/// Nodes find each other within this time after a fault.
+const FOUND_WITHIN: Duration = Duration::from_secs(60);
+
+/// What a machine has written to a volume.
+#[derive(Debug)]
+struct Version {
+    machine: usize,
+    node: NodeId,
+    writes: Vec<TaskId>,
+    /// The node that has restored an older copy in its place.
+    restorer: Option<NodeId>,
+}
+
+impl Version {
+    fn is_destroyed(&self, world: &World) -> bool {
+        let machine = &world.machines[self.machine];
+        machine.id() != self.node || machine.is_condemned || world.is_hacked(self.machine)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Data {
+    /// By the volume's name, and its zone if each zone has one.
+    latest: BTreeMap<(String, Option<String>), Version>,
+    /// The versions that a restore has replaced, each with its volume.
+    replaced: Vec<(String, Version)>,
+    /// When each machine was last out of reach.
+    missed_at: BTreeMap<usize, Duration>,
+    /// When each machine has got the restored volume to which it has not written yet.
+    restored_at: BTreeMap<(usize, String), Duration>,
+    /// Machines that have lost entries.
+    forgetful: BTreeSet<usize>,
+    looks_at: Duration,
+}
+
+fn writers(machine: &Machine) -> impl Iterator<Item = (&String, &SimTask)> {
+    let running = machine.tasks.values().filter(|task| task.is_running);
+    running.flat_map(|task| {
+        task.spec
+            .container()
+            .mounts
+            .iter()
+            .map(move |mount| (&mount.source, task))
+    })
+}
+
+impl Checker for Data {
+    fn name(&self) -> &'static str {
+        "no acknowledged data is dropped while a reachable machine has it"
+    }
+
+    fn heard(&mut self, _: &World, happening: &Happening) {
+        if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
+            self.forgetful.insert(*machine);
+        }
+    }
+
+    fn after_event(&mut self, world: &World, machine: usize) -> Result<(), String> {
+        self.note_reach(world);
+        let own = &world.machines[machine];
+        for (volume, _) in own
+            .contents
+            .iter()
+            .filter(|(_, data)| data.copy_of.is_some() && data.origin == Origin::Saved)
+        {
+            self.restored_at
+                .entry((machine, volume.clone()))
+                .or_insert(world.now());
+        }
+        self.follow_moves(world, machine);
+        writers(own).try_for_each(|(volume, task)| self.wrote(world, machine, volume, task))
+    }
+
+    fn at_rest(&self, world: &World) -> Result<(), String> {
+        for (volume, version) in self
+            .replaced
+            .iter()
+            .filter(|(_, one)| !one.is_destroyed(world))
+        {
+            let machine = &world.machines[version.machine];
+            let mut kept = machine
+                .snapshots
+                .values()
+                .chain([&machine.contents])
+                .filter_map(|all| all.get(volume));
+            if !kept.any(|data| data.writes.starts_with(&version.writes)) {
+                return Err(format!(
+                    "n{} has not kept the data of {volume} that a restore has replaced",
+                    version.machine + 1
+                ));
+            }
+            let (audit, view) = (&world.audit, world.audit.views.get(&version.machine));
+            let is_told = view.is_none_or(|view| {
+                view.copies
+                    .iter()
+                    .flat_map(|one| &one.set_aside)
+                    .any(|one| one.node == version.node)
+            });
+            let node = |id: &NodeId| view?.nodes.get(id);
+            if let Some(restorer) = version.restorer.filter(|_| !is_told)
+                && !audit.exempts(
+                    Exemption::VoidWrite,
+                    [restorer, version.node]
+                        .iter()
+                        .filter_map(node)
+                        .any(|one| one.is_demoted),
+                )
+                && !audit.exempts(
+                    Exemption::HomeGone,
+                    world.machines.iter().all(|one| one.id() != restorer),
+                )
+            {
+                return Err(format!(
+                    "n{} has not told users of its replaced data of {volume}",
+                    version.machine + 1
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Data {
+    /// After a move, the other machine answers for the data, even before it writes.
+    fn follow_moves(&mut self, world: &World, machine: usize) {
+        let copy = |index: usize, volume: &str, origin| {
+            world.machines[index]
+                .contents
+                .get(volume)
+                .filter(|data| data.copy_of.is_some() && data.origin == origin)
+        };
+        for ((volume, _), last) in self
+            .latest
+            .iter_mut()
+            .filter(|(_, last)| last.machine == machine)
+        {
+            let Some(left) = copy(machine, volume, Origin::Left) else {
+                continue;
+            };
+            if let Some(to) = (0..world.machines.len()).find(|to| {
+                copy(*to, volume, Origin::Sent).is_some_and(|sent| sent.writes == left.writes)
+            }) {
+                *last = Version {
+                    machine: to,
+                    node: world.machines[to].id(),
+                    writes: left.writes.clone(),
+                    restorer: None,
+                };
+            }
+        }
+    }
+
+    fn note_reach(&mut self, world: &World) {
+        if world.now() < self.looks_at {
+            return;
+        }
+        self.looks_at = world.now() + Duration::from_millis(500);
+        let is_lossy = world.links.link.loss != Loss::Independent(0.0);
+        for (index, machine) in world.machines.iter().enumerate() {
+            let is_cut = (0..world.machines.len())
+                .any(|other| world.links.is_cut(index, other) || world.links.is_cut(other, index));
+            let lacks_relay = machine.is_behind_nat && !world.machines[0].has_agent();
+            if !machine.has_agent()
+                || machine.frozen_until > world.now()
+                || is_cut
+                || is_lossy
+                || lacks_relay
+            {
+                self.missed_at.insert(index, world.now());
+            }
+        }
+    }
+
+    fn wrote(
+        &mut self,
+        world: &World,
+        machine: usize,
+        volume: &str,
+        task: &SimTask,
+    ) -> Result<(), String> {
+        let own = &world.machines[machine];
+        let (key, writes) = (
+            (volume.to_owned(), own.area(&task.spec).map(str::to_owned)),
+            &own.contents[volume].writes,
+        );
+        if self
+            .latest
+            .get(&key)
+            .is_some_and(|last| last.machine == machine && last.writes == *writes)
+        {
+            return Ok(());
+        }
+        let restored_at = self.restored_at.remove(&(machine, volume.to_owned()));
+        let Some(mut last) = self.latest.insert(
+            key,
+            Version {
+                machine,
+                node: own.id(),
+                writes: writes.clone(),
+                restorer: None,
+            },
+        ) else {
+            return Ok(());
+        };
+        let other = &world.machines[last.machine];
+        if let Some(later) = other
+            .contents
+            .get(volume)
+            .filter(|data| data.writes.starts_with(&last.writes))
+        {
+            last.writes.clone_from(&later.writes);
+        }
+        let is_second = last.machine != machine && writers(other).any(|(name, _)| name == volume);
+        if !is_second && writes.starts_with(&last.writes) {
+            return Ok(());
+        }
+        let audit = &world.audit;
+        let was_missed = self
+            .missed_at
+            .get(&last.machine)
+            .is_some_and(|at| *at + FOUND_WITHIN >= restored_at.unwrap_or(world.now()));
+        let may_restore = task.spec.copies().is_some()
+            && was_missed
+            && !is_second
+            && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);
+        let is_forgotten = [machine, last.machine]
+            .iter()
+            .any(|one| self.forgetful.contains(one));
+        if audit.exempts(
+            Exemption::HomeGone,
+            last.is_destroyed(world) || own.is_condemned || may_restore,
+        ) || audit.exempts(Exemption::HomeForgotten, is_forgotten)
+        {
+            last.restorer = (may_restore && !is_forgotten).then(|| own.id());
+            self.replaced.push((volume.to_owned(), last));
+            return Ok(());
+        }
+        let how = if is_second {
+            "at the same time as"
+        } else {
+            "without the last writes of"
+        };
+        Err(format!(
+            "n{} writes to {volume} {how} n{}",
+            machine + 1,
+            last.machine + 1
+        ))
+    }
+}

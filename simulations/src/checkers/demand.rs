@@ -1,0 +1,153 @@
+//! Compares what users have ordered with what the machines run. It knows neither plans nor voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_scheduler::{
+    spec::{Availability, ServiceSpec, zone},
+    task::Slot,
+    view::ServiceView,
+};
+
+use crate::{Machine, World};
+
+/// A service that runs fewer tasks than it should, in the cluster or in one zone.
+pub(super) struct Shortage<'a> {
+    pub(super) service: &'a ServiceView,
+    /// The running machines there.
+    pub(super) machines: Vec<usize>,
+    /// Those of them that are healthy and take tasks.
+    pub(super) hosts: Vec<usize>,
+}
+
+impl Shortage<'_> {
+    /// Names the service, with the reasons that users see.
+    pub(super) fn words(&self, world: &World) -> String {
+        let (view, id) = (&world.audit.views[&self.machines[0]], self.service.id);
+        let pending = view
+            .pending
+            .iter()
+            .filter(|one| one.service == id)
+            .map(|one| &one.reason);
+        let tasks = view
+            .tasks
+            .values()
+            .filter(|task| task.report.service == id && !task.report.state.is_terminal());
+        let words = BTreeSet::from_iter(pending.chain(tasks.map(|task| &task.report.message)));
+        format!("{} lacks a task: {words:?}", self.service.spec.name)
+    }
+}
+
+pub(super) fn shortages(world: &World) -> Vec<Shortage<'_>> {
+    let Some(view) = world
+        .audit
+        .views
+        .values()
+        .max_by_key(|view| view.services.len())
+    else {
+        return Vec::new();
+    };
+    let is_host = |index: &usize| {
+        let machine = &world.machines[*index];
+        let is_active = view
+            .nodes
+            .get(&machine.id())
+            .is_some_and(|node| node.spec.availability == Availability::Active);
+        is_active && !machine.has_lost_engine() && !machine.has_sick_disk
+    };
+    let mut all = Vec::new();
+    for service in view
+        .services
+        .values()
+        .filter(|one| one.spec.container().command == ["serve"])
+    {
+        let mut areas: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for index in world.running() {
+            areas
+                .entry(world.machines[index].area(&service.spec))
+                .or_default()
+                .push(index);
+        }
+        // A constraint keeps such services out of the head office.
+        areas.remove(&Some(zone::DEFAULT));
+        for machines in areas.into_values() {
+            let hosts = Vec::from_iter(machines.iter().copied().filter(is_host).filter(|one| {
+                !is_shunned(
+                    &world.machines[*one],
+                    &service.spec,
+                    view.services.values().map(|one| &*one.spec),
+                )
+            }));
+            let able = machines
+                .iter()
+                .map(|index| &world.machines[*index])
+                .filter(|one| !one.has_sick_disk || service.spec.copies().is_none());
+            let tasks = able
+                .flat_map(|one| one.tasks.values())
+                .filter(|task| task.is_running && task.report.service == service.id);
+            let slots = BTreeSet::from_iter(tasks.map(|task| task.report.slot));
+            let is_short = match service.spec.mode.is_global() {
+                true => hosts
+                    .iter()
+                    .any(|host| !slots.contains(&Slot::Node(world.machines[*host].id()))),
+                false => (1..=service.spec.mode.slots())
+                    .any(|number| !slots.contains(&Slot::Number(number))),
+            };
+            all.extend(is_short.then_some(Shortage {
+                service,
+                machines,
+                hosts,
+            }));
+        }
+    }
+    all
+}
+
+/// The members that may vote on the lease of a service on this machine.
+pub(super) fn electorate(world: &World, machine: usize, spec: &ServiceSpec) -> Vec<usize> {
+    let own = &world.machines[machine];
+    let may_vote = |index: &usize| {
+        let other = &world.machines[*index];
+        let is_manager = || {
+            own.peer
+                .as_ref()
+                .is_some_and(|peer| !peer.registry().trust().is_demoted(&other.id()))
+        };
+        other.is_member
+            && other.zone() == own.area(spec).unwrap_or(zone::DEFAULT)
+            && (spec.is_per_zone() || is_manager())
+    };
+    (0..world.machines.len()).filter(may_vote).collect()
+}
+
+/// Whether a machine has data in the service's volume, and no other machine has gone on with that data.
+pub(super) fn has_unrelated_data(world: &World, machine: &Machine, spec: &ServiceSpec) -> bool {
+    spec.container().mounts.iter().any(|mount| {
+        let others = world
+            .machines
+            .iter()
+            .filter(|other| other.id() != machine.id());
+        let mut live = others
+            .filter_map(|other| other.contents.get(&mount.source))
+            .filter(|data| data.copy_of.is_none());
+        machine.contents.get(&mount.source).is_some_and(|own| {
+            own.copy_of.is_some() && live.all(|data| data.writes.first() != own.writes.first())
+        })
+    })
+}
+
+/// Whether a constraint keeps a service of the same stack away from this machine. Those services share their volume.
+pub(super) fn is_shunned<'a>(
+    machine: &Machine,
+    spec: &ServiceSpec,
+    mut all: impl Iterator<Item = &'a ServiceSpec>,
+) -> bool {
+    let constraint = format!("node.id!={}", machine.id());
+    all.any(|one| {
+        one.stack() == spec.stack()
+            && one
+                .task_template
+                .placement
+                .constraints
+                .contains(&constraint)
+    })
+}
