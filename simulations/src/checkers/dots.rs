@@ -24,9 +24,15 @@ impl Checker for Dots {
     }
 
     fn heard(&mut self, _world: &World, happening: &Happening) {
+        if let Happening::DiskLost { machine } = happening {
+            self.writes
+                .values_mut()
+                .for_each(|(_, seen_by)| seen_by.retain(|one| one != machine));
+            self.roots.remove(machine);
+        }
         if let Happening::DiskSetBack { machine } = happening {
             self.writes
-                .retain(|_, (_, seen_by)| !seen_by.iter().eq([machine]));
+                .retain(|_, (_, seen_by)| seen_by.iter().any(|one| one != machine));
             // The writes on the old disk count again.
             self.roots.remove(machine);
         }
