@@ -70,7 +70,19 @@ impl Checker for Lives {
         if world.hacked_machine().is_some() {
             return Ok(());
         }
-        let believed = self.believed.get(&now.id()).copied().unwrap_or_default();
+        let mut believed = self.believed.get(&now.id()).copied().unwrap_or_default();
+        // Other zones know incarnations only from reports.
+        let distant = world
+            .machines
+            .iter()
+            .filter(|one| incarnation > former && one.zone() != now.zone());
+        for record in distant
+            .flat_map(|one| &one.peer)
+            .flat_map(|peer| peer.observed().records())
+            .filter(|record| record.node == now.id())
+        {
+            believed.latest = believed.latest.max(record.incarnation);
+        }
         // A node announces a new address with a new incarnation.
         let has_moved = self.moves.insert(machine, now.moves).unwrap_or_default() != now.moves;
         // A full disk can't record that an incarnation was used.
