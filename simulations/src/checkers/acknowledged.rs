@@ -19,7 +19,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::registry::{Actor, Key, Registry, Signed, kind};
 
 use super::{Checker, Happening, forgotten::Forgotten};
-use crate::World;
+use crate::{World, audit::Exemption};
 
 /// An acknowledged write, and the machines that held it at that moment.
 #[derive(Debug)]
@@ -118,6 +118,10 @@ impl Acknowledged {
             return;
         };
         let dot = entry.clock().get(&actor);
+        // The node has begun a new generation since the write, so the dot is not known here.
+        if dot == 0 {
+            return;
+        }
         let has_it = |at: &usize| {
             let machine = &world.machines[*at];
             let is_safe = !machine.disk.is_damaged && !self.removed.contains(&machine.id());
@@ -172,7 +176,7 @@ impl Checker for Acknowledged {
             let is_safe = promise.is_known(world) || promise.is_left_behind(world, *machine);
             let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
             let is_void = peers.any(|peer| promise.may_be_void(world, peer.registry()));
-            if !is_safe && !is_forgotten && !is_void {
+            if !is_safe && !is_forgotten && !world.audit.exempts(Exemption::VoidWrite, is_void) {
                 return Err(format!(
                     "{} was acknowledged at {:.3} s by n{}, which was removed; no node has it, and the removed machine \
                      did not keep it for its owner",
@@ -191,7 +195,10 @@ impl Checker for Acknowledged {
                     key, actor, dot, ..
                 } = promise;
                 let is_void = promise.may_be_void(world, peer.registry());
-                if known < *dot && !is_void && !self.forgotten.covers(key, *actor, *dot) {
+                if known < *dot
+                    && !self.forgotten.covers(key, *actor, *dot)
+                    && !world.audit.exempts(Exemption::VoidWrite, is_void)
+                {
                     return Err(format!(
                         "n{} knows {key} of {} only up to write {known}; write {dot} was acknowledged at {:.3} s, and \
                          machines {:?} hold it",
