@@ -11,8 +11,11 @@ use shoal_scheduler::{
     task::{ServiceId, Slot},
 };
 
-use super::Checker;
-use crate::World;
+use super::{
+    Checker,
+    demand::{has_unrelated_data, is_shunned},
+};
+use crate::{Machine, World, audit::Exemption};
 
 #[derive(Debug)]
 pub(super) struct Once;
@@ -27,64 +30,93 @@ impl Checker for Once {
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
-        let mut copies: BTreeMap<(ServiceId, Slot), usize> = BTreeMap::new();
-        let tasks = world
-            .machines
-            .iter()
-            .flat_map(|machine| machine.tasks.values());
-        for task in tasks.filter(|task| task.is_running) {
-            *copies
-                .entry((task.report.service, task.report.slot))
-                .or_default() += 1;
-        }
-        let first = world
-            .machines
-            .iter()
-            .find_map(|machine| machine.peer.as_ref());
-        let Some(peer) = first else {
+        let zones = world.running_by_zone();
+        if zones.is_empty() {
             return Err("no agent runs".to_owned());
-        };
+        }
+        zones
+            .iter()
+            .try_for_each(|zone| Self::compare(world, &world.machines[zone[0]]))
+    }
+}
+
+impl Once {
+    /// Compares the tasks with the plan of this machine.
+    fn compare(world: &World, own: &Machine) -> Result<(), String> {
+        let Some(peer) = &own.peer else { return Ok(()) };
         let (input, plan) = peer.placement();
+        let mut copies: BTreeMap<(ServiceId, Slot), usize> = plan
+            .iter()
+            .map(|(service, slot, _)| ((service, slot), 0))
+            .collect();
+        for machine in &world.machines {
+            for task in machine
+                .tasks
+                .values()
+                .filter(|task| task.is_running && own.shares_slots(machine, &task.spec))
+            {
+                *copies
+                    .entry((task.report.service, task.report.slot))
+                    .or_default() += 1;
+            }
+        }
         // The runs of a job end, so none has to run now.
         let jobs: BTreeSet<ServiceId> = peer.jobs().map(|(id, _)| id).collect();
         copies.retain(|(service, _), _| !jobs.contains(service));
-        // A service may not run if no living manager can open its secrets. Other nodes can't pass a key on.
+        // Only managers can pass the key of a secret on, and start new voters.
         let can_seal =
             |node: &NodeId| is_alive(world, node) && !peer.registry().trust().is_demoted(node);
-        let lost: BTreeSet<ServiceId> = peer.without_a_key(&can_seal).collect();
-        copies.retain(|(service, _), _| !lost.contains(service));
-        // A hostile member may do as it likes with its own slots.
-        let liar = world.hacked_node();
-        let is_hostile_slot =
-            |slot: &(ServiceId, Slot)| liar.is_some() && plan.owner(slot.0, slot.1) == liar;
-        copies.retain(|slot, _| !is_hostile_slot(slot));
-        let mut wanted: BTreeMap<(ServiceId, Slot), usize> = plan
-            .iter()
-            .filter(|(service, slot, _)| !is_hostile_slot(&(*service, *slot)))
-            .filter(|(service, ..)| !jobs.contains(service) && !lost.contains(service))
-            .map(|(service, slot, _)| ((service, slot), 1))
-            .collect();
-        // If most voters are gone, only a manager can start new ones. Without a lease, a singleton must not run.
         let has_manager = world.running().iter().any(|one| world.accepts_orders(*one));
-        if !has_manager && peer.voters().is_none_or(|voters| !voters.are_enough) {
-            let is_singleton = |id: &ServiceId| {
-                input
+        let is_excused = |slot: &(ServiceId, Slot), runs: usize| {
+            let (audit, liar) = (&world.audit, world.hacked_node());
+            let needs_lease = input
+                .services
+                .get(&slot.0)
+                .is_some_and(|spec| spec.needs_lease());
+            // A node may start a task just before it hears that it is paused. No other node confirms that slot, so the plan
+            // lacks it. If no other node can run the slot, the task stays.
+            let is_kept = plan.pending_reason(slot.0, slot.1).is_some()
+                && kept_by_paused(world, &input).any(|kept| kept == *slot);
+            // A drained node keeps a task whose data has begun to move, even if no node can take the data any more.
+            let is_stranded = input.homes.contains_key(slot)
+                && input.services.get(&slot.0).is_some_and(|spec| {
+                    !world.machines.iter().any(|one| {
+                        let takes_data = input.nodes.get(&one.id()).is_some_and(|node| {
+                            node.availability == Availability::Active && !node.is_demoted
+                        });
+                        takes_data
+                            && one.zone() == own.zone()
+                            && !has_unrelated_data(world, one, spec)
+                            && !is_shunned(one, spec, input.services.values().map(|one| &**one))
+                    })
+                });
+            // A worker hands no data over, even if it no longer meets the constraints.
+            let is_on_worker = input
+                .homes
+                .get(slot)
+                .and_then(|home| input.nodes.get(&home.node))
+                .is_some_and(|node| node.is_demoted)
+                && input
                     .services
-                    .get(id)
-                    .is_some_and(|spec| spec.is_singleton())
-            };
-            wanted.retain(|slot, _| !is_singleton(&slot.0) || copies.contains_key(slot));
-        }
-        // A node may start a task just before it hears that it is paused. No other node confirms that slot, so the plan
-        // lacks it. If no other node can run the slot, the task stays.
-        let pending = kept_by_paused(world, &input)
-            .filter(|slot| plan.pending_reason(slot.0, slot.1).is_some());
-        wanted.extend(pending.map(|slot| (slot, 1)));
-        let all: BTreeSet<_> = copies.keys().chain(wanted.keys()).copied().collect();
-        let count = |of: &BTreeMap<_, usize>, slot: &_| of.get(slot).copied().unwrap_or(0);
-        let wrong = all.iter().find_map(|slot| {
-            let (runs, should) = (count(&copies, slot), count(&wanted, slot));
-            (runs != should).then_some((slot, runs, should))
+                    .get(&slot.0)
+                    .is_some_and(|spec| !spec.is_per_zone());
+            audit.exempts(
+                Exemption::DataStranded,
+                runs == 1 && (is_stranded || is_on_worker),
+            ) || audit.exempts(
+                Exemption::Hostile,
+                liar.is_some() && plan.owner(slot.0, slot.1) == liar,
+            ) || audit.exempts(
+                Exemption::SecretLost,
+                runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
+            ) || audit.exempts(
+                Exemption::NoManager,
+                runs == 0 && needs_lease && !has_manager,
+            ) || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
+        };
+        let wrong = copies.iter().find_map(|(slot, runs)| {
+            let should = usize::from(plan.owner(slot.0, slot.1).is_some());
+            (*runs != should && !is_excused(slot, *runs)).then_some((slot, runs, should))
         });
         match wrong {
             None => Ok(()),
@@ -123,17 +155,18 @@ fn is_alive(world: &World, node: &NodeId) -> bool {
 /// The tasks of a slot and their machines, for the error.
 fn whereabouts(world: &World, slot: &(ServiceId, Slot)) -> String {
     let machines = world.machines.iter().enumerate();
-    let tasks = machines.flat_map(|(index, one)| one.tasks.values().map(move |task| (index, task)));
-    let copies = tasks.filter(|(_, task)| (task.report.service, task.report.slot) == *slot);
-    let lines: Vec<String> = copies
-        .map(|(index, task)| {
-            let (is_running, is_over) = (task.is_running, task.is_over);
-            let (name, id) = (&task.report.service_name, task.report.id);
-            format!(
-                "n{}: {name} {id} running={is_running} over={is_over}",
-                index + 1
-            )
-        })
-        .collect();
-    lines.join(", ")
+    let tasks = machines.flat_map(|(index, one)| {
+        one.peer
+            .iter()
+            .flat_map(|peer| peer.local_tasks())
+            .map(move |task| (index, &task.report))
+    });
+    let live =
+        tasks.filter(|(_, task)| (task.service, task.slot) == *slot && !task.state.is_terminal());
+    Vec::from_iter(
+        live.map(|(index, task)| {
+            format!("n{}: {}: {}", index + 1, task.service_name, task.message)
+        }),
+    )
+    .join(", ")
 }
