@@ -20,7 +20,7 @@ use shoal_scheduler::{
 };
 
 use super::Checker;
-use crate::World;
+use crate::{World, audit::Exemption};
 
 /// The slots that an update has stopped and that have not run since.
 #[derive(Debug, Default)]
@@ -74,6 +74,15 @@ impl Checker for Updates {
             let liar = world.hacked_node();
             let is_hostile_slot =
                 |slot: Slot| liar.is_some() && peer.placement().1.owner(service, slot) == liar;
+            let own = &world.machines[machine];
+            let spec = own
+                .tasks
+                .values()
+                .find(|task| task.report.service == service)
+                .map(|task| &task.spec);
+            let down = down.filter(|(_, by)| {
+                spec.is_none_or(|spec| own.shares_slots(&world.machines[**by], spec))
+            });
             let down = down.filter(is_known).filter(is_wanted);
             let down = down.filter(|(slot, _)| !is_hostile_slot(**slot));
             let down: Vec<Slot> = down.map(|(slot, _)| *slot).collect();
@@ -101,22 +110,17 @@ impl Checker for Updates {
         let mut stages: BTreeMap<ServiceId, Stage> = BTreeMap::new();
         for (index, machine) in world.machines.iter().enumerate() {
             let Some(peer) = &machine.peer else { continue };
-            let placement = peer.placement();
-            let plan = &placement.1;
+
             for (service, stage) in peer.update_stages() {
-                // An update waits for slots that fit on no node, as on Swarm, and for slots that a paused node keeps.
-                let (input, _) = &placement;
-                let alive = |node: &NodeId| {
-                    let mut running = world.running().into_iter();
-                    running.any(|one| world.machines[one].id() == *node)
-                };
-                let waits = peer.without_a_key(&alive).any(|waiting| waiting == service)
-                    || plan.pending.iter().any(|slot| slot.service == service)
-                    || is_kept_by_a_paused_node(input, service);
-                if stage.goes_on() && !waits {
+                if stage.goes_on() && !may_wait(world, service) {
                     return Err(format!(
-                        "n{}: the update of {service} is {}",
+                        "n{}: the update of {} is {}",
                         index + 1,
+                        peer.placement()
+                            .0
+                            .services
+                            .get(&service)
+                            .map_or("a service", |spec| &spec.name),
                         stage.as_str()
                     ));
                 }
@@ -132,6 +136,40 @@ impl Checker for Updates {
         }
         Ok(())
     }
+}
+
+/// An update waits for slots that fit on no node, as on Swarm, and for slots that a paused node keeps. Only a manager can
+/// record its end.
+fn may_wait(world: &World, service: ServiceId) -> bool {
+    let managers = Vec::from_iter(
+        world
+            .running()
+            .into_iter()
+            .filter(|one| world.accepts_orders(*one)),
+    );
+    let can_seal = |node: &NodeId| {
+        managers
+            .iter()
+            .any(|one| world.machines[*one].id() == *node)
+    };
+    let waits_on = |peer: &Peer| {
+        let (input, plan) = peer.placement();
+        peer.without_a_key(&can_seal)
+            .any(|waiting| waiting == service)
+            || plan.pending.iter().any(|slot| slot.service == service)
+            || is_kept_by_a_paused_node(&input, service)
+    };
+    world
+        .audit
+        .exempts(Exemption::NoManager, managers.is_empty())
+        || world.audit.exempts(
+            Exemption::UpdateWaits,
+            world
+                .machines
+                .iter()
+                .flat_map(|one| &one.peer)
+                .any(waits_on),
+        )
 }
 
 fn is_kept_by_a_paused_node(input: &Input, service: ServiceId) -> bool {
