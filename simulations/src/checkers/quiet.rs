@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{Checker, Happening};
-use crate::{Machine, World};
+use crate::{Machine, World, audit::Exemption};
 
 /// The maximum number of stream messages of a node in a minute, on average. Member lists are compared once in 5 s at
 /// most, and each comparison takes a question and an answer.
@@ -56,21 +56,17 @@ impl Checker for Quiet {
         let Some(since) = self.since else {
             return Ok(());
         };
-        // The rule does not apply during an update. An update that waits for one slot goes on with the other slots, and
-        // nodes report about it.
+        // An update that waits for one slot goes on with the other slots, and nodes report about it.
         let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
-        if seeks_voters(world)
-            || peers.any(|peer| peer.update_stages().any(|(_, stage)| stage.goes_on()))
-        {
-            return Ok(());
-        }
+        let is_updating = peers.any(|peer| peer.update_stages().any(|(_, stage)| stage.goes_on()));
         let now = Count::of(world);
         let minutes = (now.at - since.at).as_secs_f64() / 60.0;
         let node_minutes = minutes * world.running().len().max(1) as f64;
         let messages = (now.messages - since.messages) as f64 / node_minutes;
         let writes = (now.writes - since.writes) as f64 / node_minutes;
         let share = holders(world) as f64 / world.running().len().max(1) as f64;
-        match messages > MESSAGES_MAX + RENEWALS_MAX * share || writes > WRITES_MAX {
+        let is_loud = messages > MESSAGES_MAX + RENEWALS_MAX * share || writes > WRITES_MAX;
+        match is_loud && !world.audit.exempts(Exemption::UpdateWaits, is_updating) {
             true => Err(format!(
                 "{messages:.1} messages and {writes:.1} disk writes per node and minute"
             )),
@@ -84,24 +80,13 @@ fn holders(world: &World) -> usize {
     let runs = |machine: &&Machine| {
         let mut tasks = machine.tasks.values().filter(|task| task.is_running);
         let voters = machine.peer.as_ref().and_then(|peer| peer.voters());
-        tasks.any(|task| task.spec.is_singleton())
-            || voters.is_some_and(|voters| !voters.are_enough)
+        tasks.any(|task| task.spec.needs_lease()) || voters.is_some_and(|voters| !voters.are_enough)
     };
-    world.machines.iter().filter(runs).count()
-}
-
-/// Whether a singleton runs nowhere while machines are behind NATs. These may reach too few voters, and try again
-/// from time to time.
-fn seeks_voters(world: &World) -> bool {
-    let peer = world
+    world
         .machines
         .iter()
-        .filter(|one| one.is_behind_nat)
-        .find_map(|one| one.peer.as_ref());
-    peer.is_some_and(|peer| {
-        let services = peer.placement().0.services;
-        services
-            .values()
-            .any(|spec| spec.is_singleton() && world.running_tasks(&spec.name).is_empty())
-    })
+        .filter(runs)
+        // Behind a NAT, a question may also take two steps through a relay.
+        .map(|machine| if machine.is_behind_nat { 3 } else { 1 })
+        .sum()
 }
