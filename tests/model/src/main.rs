@@ -6,128 +6,127 @@
 mod scene;
 mod state;
 
-use std::{
-    env,
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::{env, process::ExitCode};
 
 use scene::{RULES, Scene};
-use shoal_membership::bugs::Bug;
-use stateright::{Checker, HasDiscoveries, Model};
+use shoal_membership::bugs::PlantedBug;
+use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model};
 
-/// How long each scene is searched, unless the command line says otherwise.
-const SECONDS: u64 = 60;
-/// A small search ends long before this, even on a busy machine.
-const SMALL_SECONDS_MAX: u64 = 3_600;
+/// A scene fails if its search has not ended after this many states.
+const STATES_MAX: usize = 200_000_000;
+
+const fn scene(
+    name: &'static str,
+    voters: &'static [u8],
+    next: &'static [u8],
+    steps: u32,
+    losses: u8,
+) -> Scene {
+    Scene {
+        losses: Some(losses),
+        name,
+        voters,
+        next,
+        steps,
+        faults: 0,
+        is_founded_anew: false,
+        holders_vote: false,
+        bug: None,
+    }
+}
 
 /// All scenes. The first set of voters votes alone from the start.
-static SCENES: [Scene; 5] = [
+static SCENES: [Scene; 7] = [
     Scene {
-        name: "one voter",
-        voters: &[0],
-        next: &[],
-        steps: 6,
-        faults: 2,
-        bug: None,
-    },
-    Scene {
-        name: "one voter is replaced by another",
-        voters: &[0],
-        next: &[1],
-        steps: 6,
-        faults: 2,
-        bug: None,
-    },
-    Scene {
-        name: "three voters",
-        voters: &[0, 1, 2],
-        next: &[],
-        steps: 4,
         faults: 1,
-        bug: None,
+        losses: None,
+        ..scene("one voter", &[0], &[], 4, 0)
+    },
+    scene("one voter is replaced by another", &[0], &[1], 3, 1),
+    scene("three voters", &[0, 1, 2], &[], 2, 3),
+    Scene {
+        holders_vote: true,
+        ..scene("two machines that both vote", &[0, 1], &[], 3, 3)
     },
     Scene {
-        name: "three voters, more faults",
-        voters: &[0, 1, 2],
-        next: &[],
-        steps: 6,
-        faults: 3,
-        bug: None,
+        holders_vote: true,
+        ..scene(
+            "the second of two machines begins to vote",
+            &[0],
+            &[0, 1],
+            2,
+            0,
+        )
     },
     Scene {
-        name: "three voters, two of which are replaced",
-        voters: &[0, 1, 2],
-        next: &[2, 3, 4],
-        steps: 6,
-        faults: 2,
-        bug: None,
+        is_founded_anew: true,
+        ..scene("a zone has lost its voter", &[0], &[1], 4, 2)
+    },
+    Scene {
+        is_founded_anew: true,
+        ..scene(
+            "a zone has lost two of three voters",
+            &[0, 1, 2],
+            &[2],
+            3,
+            1,
+        )
     },
 ];
 
 /// Known bugs, each with the number of the scene that must find it.
-static BUGS: [(Bug, usize); 2] = [(Bug::LeasesForgotten, 0), (Bug::VotersSettledAtOnce, 1)];
+static BUGS: [(PlantedBug, usize); 4] = [
+    (PlantedBug::LeasesForgotten, 0),
+    (PlantedBug::VotersSettledAtOnce, 1),
+    (PlantedBug::LeaseOutlived, 0),
+    (PlantedBug::LeasesForgotten, 5),
+];
 
 fn main() -> ExitCode {
-    let argument = env::args().nth(1);
-    if argument.as_deref() == Some("small") {
-        return ExitCode::from(u8::from(!small_scenes_are_right()));
-    }
-    let seconds = argument.map_or(Ok(SECONDS), |text| text.parse());
-    let Ok(seconds) = seconds else {
-        eprintln!("usage: tests/model/run [SECONDS | small]");
-        return ExitCode::FAILURE;
+    let more = match env::args().nth(1).as_deref() {
+        None | Some("small") => 0,
+        Some("deeper") => 1,
+        // Scripts may pass a time limit, which no scene needs.
+        Some(seconds) if seconds.parse::<u64>().is_ok() => 0,
+        Some(_) => {
+            eprintln!("usage: tests/model/run [deeper]");
+            return ExitCode::FAILURE;
+        }
     };
-    let limit = Duration::from_secs(seconds);
-    let are_right = SCENES.iter().filter(|scene| is_right(scene, limit)).count() == SCENES.len();
     let found = BUGS
         .iter()
-        .filter(|(bug, scene)| is_found(*bug, &SCENES[*scene], limit));
-    if found.count() == BUGS.len() && are_right {
-        return ExitCode::SUCCESS;
-    }
-    ExitCode::FAILURE
+        .filter(|(bug, scene)| is_found(*bug, &SCENES[*scene]))
+        .count();
+    let right = SCENES
+        .iter()
+        .filter(|scene| {
+            is_right(Scene {
+                steps: scene.steps + more,
+                ..(*scene).clone()
+            })
+        })
+        .count();
+    ExitCode::from(u8::from((found, right) != (BUGS.len(), SCENES.len())))
 }
 
-/// Searches the first scene completely, with and without its bug, and two larger scenes for a limited time.
-fn small_scenes_are_right() -> bool {
-    let [whole, part] = [SMALL_SECONDS_MAX, SECONDS / 2].map(Duration::from_secs);
-    let first = small(&SCENES[0]);
-    is_found(Bug::LeasesForgotten, &first, whole)
-        && is_right(&first, whole)
-        && SCENES[1..3]
-            .iter()
-            .all(|scene| is_right(&small(scene), part))
+fn search(scene: Scene) -> CheckerBuilder<Scene> {
+    scene
+        .checker()
+        .target_state_count(STATES_MAX)
+        .finish_when(HasDiscoveries::AnyFailures)
 }
 
-fn small(scene: &Scene) -> Scene {
-    Scene {
-        steps: scene.steps - 2,
-        faults: scene.faults - 1,
-        ..scene.clone()
-    }
-}
-
-/// Searches a scene depth first, which needs little memory. Returns whether no rule was broken.
-fn is_right(scene: &Scene, limit: Duration) -> bool {
-    let started = Instant::now();
-    let search = scene.clone().checker().threads(2).timeout(limit);
-    let search = search.finish_when(HasDiscoveries::AnyFailures);
-    let result = search.spawn_dfs().join();
-    let was_complete = started.elapsed() < limit;
+/// Searches a scene depth first, which needs little memory. Returns whether no state breaks a rule.
+fn is_right(scene: Scene) -> bool {
+    let name = scene.name;
+    let result = search(scene).spawn_dfs().join();
+    let mut is_right = result.state_count() < STATES_MAX;
     println!(
-        "{}: {} states, up to {} events, {} s, {}",
-        scene.name,
+        "{name}: {} states, up to {} events, {}",
         result.unique_state_count(),
         result.max_depth(),
-        started.elapsed().as_secs(),
-        if was_complete {
-            "complete"
-        } else {
-            "NOT complete"
-        },
+        if is_right { "complete" } else { "NOT complete" }
     );
-    let mut is_right = true;
     for (name, path) in result.discoveries() {
         if RULES.contains(&name) {
             println!("BROKEN: {name}: {path}");
@@ -140,14 +139,14 @@ fn is_right(scene: &Scene, limit: Duration) -> bool {
 }
 
 /// Searches breadth first, so that the example is short. Returns whether the bug breaks a rule.
-fn is_found(bug: Bug, scene: &Scene, limit: Duration) -> bool {
-    let scene = Scene {
+fn is_found(bug: PlantedBug, scene: &Scene) -> bool {
+    let found = search(Scene {
         bug: Some(bug),
         ..scene.clone()
-    };
-    let search = scene.clone().checker().threads(2).timeout(limit);
-    let search = search.finish_when(HasDiscoveries::AnyFailures);
-    let found = search.spawn_bfs().join().discoveries();
+    })
+    .spawn_bfs()
+    .join()
+    .discoveries();
     let broken = RULES.iter().find_map(|rule| found.get(rule));
     match broken {
         Some(path) => println!("{bug:?} is found in \"{}\": {path}", scene.name),

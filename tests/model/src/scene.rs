@@ -1,6 +1,6 @@
 //! A scene: how many voters and faults there are. The checker explores everything that can happen in it.
 
-use shoal_membership::bugs::{self, Bug};
+use shoal_membership::bugs::{self, PlantedBug};
 use stateright::{Model, Property};
 
 use crate::state::{Action, State};
@@ -17,12 +17,18 @@ pub struct Scene {
     pub voters: &'static [u8],
     /// The next voters. Empty: the first ones stay.
     pub next: &'static [u8],
+    /// Whether the next voters begin a new epoch, as in a zone that has lost most voters. The others are then gone.
+    pub is_founded_anew: bool,
+    /// Whether the machines that want the lease are the voters 0 and 1.
+    pub holders_vote: bool,
     /// How many times the time moves on. A lease lasts two steps for its holder.
     pub steps: u32,
     /// How many faults can happen. It also counts if a machine gives its lease back, or wants it again.
     pub faults: u8,
+    /// How many messages can be lost. `None`: any number.
+    pub losses: Option<u8>,
     /// A known bug that is put back.
-    pub bug: Option<Bug>,
+    pub bug: Option<PlantedBug>,
 }
 
 impl Model for Scene {
@@ -31,7 +37,7 @@ impl Model for Scene {
 
     fn init_states(&self) -> Vec<State> {
         // The checker has its own threads, and bugs are put back for each thread.
-        bugs::inject(self.bug);
+        bugs::plant(self.bug);
         vec![State::new(self)]
     }
 
@@ -40,7 +46,7 @@ impl Model for Scene {
     }
 
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
-        bugs::inject(self.bug);
+        bugs::plant(self.bug);
         let mut state = last.clone();
         state.act(self, action);
         Some(state)
@@ -58,7 +64,10 @@ impl Model for Scene {
         if !self.next.is_empty() {
             all.push(Property::sometimes(
                 "the new voters vote alone",
-                |_, state: &State| state.known.votes_alone() && state.known.number.count > 0,
+                |_, state: &State| {
+                    state.known.votes_alone()
+                        && (state.known.number.count > 0 || state.known.number.epoch > 0)
+                },
             ));
         }
         all

@@ -54,6 +54,10 @@ pub enum Action {
     Release(usize),
     /// A machine wants the lease again.
     Want(usize),
+    /// The zone gets new voters, because the others were removed.
+    FoundAnew,
+    /// A voter finds that the next voters need not wait for its leases.
+    SettleEarly(usize),
 }
 
 /// Who asks.
@@ -73,6 +77,7 @@ struct Letter {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Machine {
+    id: NodeId,
     holder: Holder,
     run: u64,
     wants: bool,
@@ -93,6 +98,7 @@ pub struct State {
     letters: Vec<Letter>,
     late: Vec<Letter>,
     faults_left: u8,
+    losses_left: Option<u8>,
     highest: u64,
     pub is_number_reused: bool,
     pub tasks_started: u8,
@@ -105,13 +111,13 @@ fn voter_id(number: u8) -> VoterId {
     }
 }
 
-fn machine_id(index: usize) -> NodeId {
-    NodeId::from_bytes([100 + index as u8; 16])
+fn machine_id(scene: &Scene, index: usize) -> NodeId {
+    voter_id(index as u8 + if scene.holders_vote { 0 } else { 100 }).node
 }
 
 fn next(scene: &Scene) -> Option<Next> {
     let members = scene.next.iter().map(|number| voter_id(*number)).collect();
-    (!scene.next.is_empty()).then_some(Next {
+    (!scene.next.is_empty() && !scene.is_founded_anew).then_some(Next {
         members,
         length: LENGTH,
     })
@@ -142,12 +148,14 @@ impl State {
             Voter::new(node, kept, None, Duration::ZERO)
         });
         let machines = (0..HOLDERS).map(|index| {
-            let mut holder = Holder::new(machine_id(index), 0, Duration::ZERO);
+            let id = machine_id(scene, index);
+            let mut holder = Holder::new(id, 0, Duration::ZERO);
             holder.learn(&known);
             holder.want(SERVICE, false);
             Machine {
                 holder,
                 run: 0,
+                id,
                 wants: true,
                 task: None,
             }
@@ -161,6 +169,7 @@ impl State {
             letters: Vec::new(),
             late: Vec::new(),
             faults_left: scene.faults,
+            losses_left: scene.losses,
             highest: 0,
             is_number_reused: false,
             tasks_started: 0,
@@ -197,11 +206,10 @@ impl State {
             .enumerate()
             .filter(|(_, letter)| is_first(letter))
         {
-            actions.extend([
-                Action::Deliver(index),
-                Action::LoseAnswer(index),
-                Action::Lose(index),
-            ]);
+            actions.push(Action::Deliver(index));
+            if self.losses_left != Some(0) {
+                actions.extend([Action::LoseAnswer(index), Action::Lose(index)]);
+            }
             if self.faults_left > 0 {
                 actions.push(Action::Delay(index));
             }
@@ -210,6 +218,19 @@ impl State {
             actions.push(Action::Tick);
         }
         actions.extend((0..self.late.len()).map(Action::DeliverLate));
+        if scene.is_founded_anew && self.known.number.epoch == 0 && self.late.is_empty() {
+            actions.push(Action::FoundAnew);
+        }
+        let may_settle = |index: &usize| {
+            self.voters[*index]
+                .settled_early(self.fast())
+                .is_some_and(|voters| voters.is_newer_than(&self.known))
+        };
+        actions.extend(
+            (0..self.voters.len())
+                .filter(may_settle)
+                .map(Action::SettleEarly),
+        );
         for (index, machine) in self.machines.iter().enumerate() {
             let known = machine.holder.voters();
             if known.is_none_or(|known| self.known.is_newer_than(known)) {
@@ -231,6 +252,9 @@ impl State {
     /// Changes the state by one action, and then starts and ends tasks.
     pub fn act(&mut self, scene: &Scene, action: Action) {
         let (slow, fast) = (self.slow(), self.fast());
+        if matches!(action, Action::Lose(_) | Action::LoseAnswer(_)) {
+            self.losses_left = self.losses_left.map(|left| left - 1);
+        }
         match action {
             Action::Tick => {
                 self.step += 1;
@@ -256,6 +280,16 @@ impl State {
                 let answer = self.ask(&letter);
                 self.answered(scene, letter.from, &answer);
             }
+            Action::FoundAnew => {
+                let members = Vec::from_iter(scene.next.iter().copied().map(voter_id));
+                let first = Voters::forced_by(members[0], Some(&self.known));
+                self.known = Voters { members, ..first };
+            }
+            Action::SettleEarly(index) => {
+                self.known = self.voters[index]
+                    .settled_early(fast)
+                    .expect("it was possible")
+            }
             Action::Hear(index) => self.machines[index].holder.learn(&self.known),
             Action::RestartVoter(index) => {
                 self.faults_left -= 1;
@@ -264,7 +298,7 @@ impl State {
             }
             Action::RestartHolder(index) => {
                 self.faults_left -= 1;
-                self.machines[index].restart(index, slow);
+                self.machines[index].restart(slow);
             }
             Action::Release(index) => {
                 self.faults_left -= 1;
@@ -278,6 +312,10 @@ impl State {
                 machine.wants = true;
                 machine.holder.want(SERVICE, false);
             }
+        }
+        if self.known.number.epoch > 0 {
+            self.letters
+                .retain(|letter| scene.next.contains(&(letter.to as u8)));
         }
         self.watch();
     }
@@ -316,7 +354,7 @@ impl State {
     fn ask(&mut self, letter: &Letter) -> VoterAnswer {
         let fast = self.fast();
         let from = match letter.from {
-            Asker::Holder(index) => machine_id(index),
+            Asker::Holder(index) => self.machines[index].id,
             Asker::Changer => NodeId::from_bytes([200; 16]),
         };
         let voter = &mut self.voters[letter.to];
@@ -365,9 +403,9 @@ impl State {
 }
 
 impl Machine {
-    fn restart(&mut self, index: usize, now: Duration) {
+    fn restart(&mut self, now: Duration) {
         self.run += 1;
-        let mut holder = Holder::new(machine_id(index), self.run, now);
+        let mut holder = Holder::new(self.id, self.run, now);
         if let Some(voters) = self.holder.voters() {
             holder.learn(voters);
         }
