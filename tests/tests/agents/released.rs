@@ -52,11 +52,12 @@ fn compare(released: &Path, command: &[&str], lost: &mut Vec<String>) -> usize {
             .difference(&offers(&now))
             .map(|one| format!("{} {one}", command.join(" "))),
     );
-    let listed = before
-        .lines()
-        .skip_while(|line| *line != "Commands:")
-        .skip(1)
-        .map_while(|line| line.strip_prefix("  "));
+    // Commands may stand under several headings.
+    let listed = before.split("\n\n").map(str::lines).flat_map(|mut lines| {
+        let heading = lines.next().unwrap_or_default();
+        let has_commands = heading == "Commands:" || (command.is_empty() && heading != "Options:");
+        lines.filter_map(move |line| line.strip_prefix("  ").filter(|_| has_commands))
+    });
     let names = listed
         .filter_map(|line| line.split(' ').next())
         .filter(|name| !["", "help"].contains(name));
@@ -102,6 +103,9 @@ fn no_route_of_a_release_is_gone() {
                 tree,
                 "--",
                 ":(glob)node/src/api/*.rs",
+                ":(glob)node/api/src/*rout*.rs",
+                "node/api/src/logs/mod.rs",
+                "node/api/src/watching/overview.rs",
             ],
         );
         let paths = found

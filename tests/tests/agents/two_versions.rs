@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use nix::sys::signal::Signal;
-use shoal_tests::{Cluster, earlier_binary, shoal_binary, within};
+use shoal_tests::{Cluster, earlier_binary, released_binary, shoal_binary, within};
 
 const HEALED: Duration = Duration::from_secs(30);
 const REPLICAS: usize = 6;
@@ -132,4 +132,27 @@ fn an_earlier_version_joins_with_dockers_token_for_workers() {
     cluster[old].binary = earlier;
     cluster[old].start(&["--join", swarm["JoinTokens"]["Worker"].as_str().unwrap()]);
     cluster.wait_until_all_ready();
+}
+
+#[test]
+fn voters_of_the_latest_release_and_of_this_version_grant_leases_together() {
+    let Some(latest) = released_binary("zones") else {
+        return;
+    };
+    let mut cluster = mixed([&shoal_binary(), &latest]);
+    let create = "service create -qd --name bot --label shoal.singleton=true scratch sleep 600";
+    cluster[1].shoal(&Vec::from_iter(create.split(' '))).ok();
+    within(HEALED * 2, "three voters", || {
+        let voters = cluster[2].shoal(&["voters", "ls"]);
+        (voters.ok().lines().count() == 4 && voters.err.is_empty())
+            .then_some(())
+            .ok_or(format!("{voters:?}"))
+    });
+    for at in [0, 1] {
+        cluster[at].cut_power();
+        cluster.wait_until_settled("bot", 1, HEALED);
+        cluster[at].start(&[]);
+        cluster.wait_until_all_ready();
+    }
+    understood_all(&cluster);
 }
