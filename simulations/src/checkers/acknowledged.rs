@@ -75,6 +75,19 @@ pub(super) struct Acknowledged {
 }
 
 impl Acknowledged {
+    /// Whether only nodes that were demoted held a write, and a later write of such a node has replaced it. If they drop that one,
+    /// they have neither.
+    fn was_replaced_by_void(&self, promise: &Promise, world: &World, registry: &Registry) -> bool {
+        let was_demoted = |node: NodeId| registry.trust().changes_of_authority(&node) > 0;
+        promise
+            .holders
+            .iter()
+            .all(|at| was_demoted(world.machines[*at].id()))
+            && self.promises.iter().any(|later| {
+                later.key == promise.key && later.at > promise.at && was_demoted(later.actor.node)
+            })
+    }
+
     fn lost(&mut self, machine: usize) {
         for promise in &mut self.promises {
             promise.holders.remove(&machine);
@@ -194,7 +207,8 @@ impl Checker for Acknowledged {
                 let Promise {
                     key, actor, dot, ..
                 } = promise;
-                let is_void = promise.may_be_void(world, peer.registry());
+                let is_void = promise.may_be_void(world, peer.registry())
+                    || self.was_replaced_by_void(promise, world, peer.registry());
                 if known < *dot
                     && !self.forgotten.covers(key, *actor, *dot)
                     && !world.audit.exempts(Exemption::VoidWrite, is_void)
