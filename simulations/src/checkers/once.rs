@@ -100,12 +100,16 @@ impl Once {
                     .services
                     .get(&slot.0)
                     .is_some_and(|spec| !spec.is_per_zone());
+            // A hostile manager can let each move to it fail.
+            let may_move_to_liar = runs == 1
+                && input.homes.contains_key(slot)
+                && liar.is_some_and(|liar| !peer.registry().trust().is_demoted(&liar));
             audit.exempts(
                 Exemption::DataStranded,
                 runs == 1 && (is_stranded || is_on_worker),
             ) || audit.exempts(
                 Exemption::Hostile,
-                liar.is_some() && plan.owner(slot.0, slot.1) == liar,
+                may_move_to_liar || (liar.is_some() && plan.owner(slot.0, slot.1) == liar),
             ) || audit.exempts(
                 Exemption::SecretLost,
                 runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
