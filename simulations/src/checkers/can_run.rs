@@ -6,7 +6,7 @@ use shoal_membership::NodeId;
 
 use super::{
     Checker,
-    demand::{Shortage, electorate, has_unrelated_data, shortages},
+    demand::{Shortage, electorate, has_unrelated_data, lacks_founder, shortages},
 };
 use crate::{World, audit::Exemption};
 
@@ -61,10 +61,7 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
         .filter(|one| !one.has_agent() || one.has_sick_disk)
         .count();
     audit.exempts(Exemption::SecretLost, lacks_key)
-        || audit.exempts(
-            Exemption::NoManager,
-            spec.needs_lease() && managers.is_empty(),
-        )
+        || audit.exempts(Exemption::NoManager, lacks_founder(world, spec))
         || audit.exempts(
             Exemption::NoMajority,
             spec.needs_lease() && failed > 0 && failed * 2 >= voters.len(),

@@ -151,3 +151,11 @@ pub(super) fn is_shunned<'a>(
                 .contains(&constraint)
     })
 }
+
+/// Whether no manager can start new voters for a service. For those of a zone, it must be one that other zones can dial.
+pub(super) fn lacks_founder(world: &World, spec: &ServiceSpec) -> bool {
+    let can_found = |one: usize| {
+        world.accepts_orders(one) && !(spec.is_per_zone() && world.machines[one].is_behind_nat)
+    };
+    spec.needs_lease() && !world.running().into_iter().any(can_found)
+}

@@ -13,7 +13,7 @@ use shoal_scheduler::{
 
 use super::{
     Checker,
-    demand::{has_unrelated_data, is_shunned},
+    demand::{has_unrelated_data, is_shunned, lacks_founder},
 };
 use crate::{Machine, World, audit::Exemption};
 
@@ -66,13 +66,13 @@ impl Once {
         // Only managers can pass the key of a secret on, and start new voters.
         let can_seal =
             |node: &NodeId| is_alive(world, node) && !peer.registry().trust().is_demoted(node);
-        let has_manager = world.running().iter().any(|one| world.accepts_orders(*one));
+
         let is_excused = |slot: &(ServiceId, Slot), runs: usize| {
             let (audit, liar) = (&world.audit, world.hacked_node());
-            let needs_lease = input
+            let lacks_voters = input
                 .services
                 .get(&slot.0)
-                .is_some_and(|spec| spec.needs_lease());
+                .is_some_and(|spec| lacks_founder(world, spec));
             // A node may start a task just before it hears that it is paused. No other node confirms that slot, so the plan
             // lacks it. If no other node can run the slot, the task stays.
             let is_kept = plan.pending_reason(slot.0, slot.1).is_some()
@@ -113,10 +113,8 @@ impl Once {
             ) || audit.exempts(
                 Exemption::SecretLost,
                 runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
-            ) || audit.exempts(
-                Exemption::NoManager,
-                runs == 0 && needs_lease && !has_manager,
-            ) || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
+            ) || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
+                || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
         };
         let wrong = copies.iter().find_map(|(slot, runs)| {
             let should = usize::from(plan.owner(slot.0, slot.1).is_some());

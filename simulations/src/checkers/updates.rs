@@ -19,7 +19,7 @@ use shoal_scheduler::{
     update::Stage,
 };
 
-use super::Checker;
+use super::{Checker, demand::lacks_founder};
 use crate::{World, audit::Exemption};
 
 /// The slots that an update has stopped and that have not run since.
@@ -159,9 +159,15 @@ fn may_wait(world: &World, service: ServiceId) -> bool {
             || plan.pending.iter().any(|slot| slot.service == service)
             || is_kept_by_a_paused_node(&input, service)
     };
+    let lacks_voters = world
+        .audit
+        .views
+        .values()
+        .filter_map(|view| view.services.get(&service))
+        .any(|one| lacks_founder(world, &one.spec));
     world
         .audit
-        .exempts(Exemption::NoManager, managers.is_empty())
+        .exempts(Exemption::NoManager, managers.is_empty() || lacks_voters)
         || world.audit.exempts(
             Exemption::UpdateWaits,
             world
