@@ -84,7 +84,7 @@ impl Orders {
             _ => WriteConcern::One,
         };
         tracing::info!(machine = index + 1, %key, ?concern, "order");
-        let ticket = world.order_with(index, order, concern);
+        let ticket = world.order_with(index, keeping_zone(world, order), concern);
         self.waiting.push((index, ticket, key));
         self.given += 1;
         true
@@ -108,7 +108,7 @@ impl Orders {
             _ => Availability::Active,
         };
         let order = set_availability(node, availability);
-        world.order(index, order);
+        world.order(index, keeping_zone(world, order));
     }
 
     /// Takes the next acknowledged order. Returns its machine and its entry.
@@ -129,6 +129,16 @@ impl Orders {
         }
         None
     }
+}
+
+/// The rules know the zones of machines. A node that has just lost its store does not, and its order would remove them.
+fn keeping_zone(world: &World, mut order: Order) -> Order {
+    if let Order::UpdateNode { node, spec, .. } = &mut order
+        && let Some(machine) = world.machines.iter().find(|one| one.id() == *node)
+    {
+        spec.labels.extend(machine.labels.clone());
+    }
+    order
 }
 
 fn about_a_node(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
