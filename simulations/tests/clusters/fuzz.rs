@@ -153,3 +153,15 @@ fn the_first_data_of_a_service_is_created_on_one_node() {
     };
     assert_eq!(fuzz::run_case(&case).violation, None);
 }
+
+/// The same after the node with the data was removed.
+#[test]
+fn lost_data_is_created_again_on_one_node() {
+    assert_eq!(fuzz::run(10_224).violation, None);
+}
+
+/// A disk fills before the node has recorded a home, and has room again after another node has restored the data.
+#[test]
+fn a_home_that_has_waited_for_the_disk_does_not_undo_a_restore() {
+    assert_eq!(fuzz::run(10_063).violation, None);
+}

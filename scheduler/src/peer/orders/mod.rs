@@ -77,6 +77,8 @@ impl Outbox {
             // This node was demoted or evicted since it queued this finding, so the other nodes would ignore it.
             WriteRequest::Machine { key, payload }
                 if !known.desired.may_find(&key, payload.as_deref()) => {}
+            WriteRequest::Machine { key, payload }
+                if volume::ownership::undoes_restore(&known.desired, &key, payload.as_deref()) => {}
             WriteRequest::Order {
                 ticket,
                 order,

@@ -29,10 +29,11 @@ impl Running {
         spec: &ServiceSpec,
     ) -> Result<(), Missing> {
         let slot = known.tasks.own.get(&id).map(LocalTask::slot_key);
-        let Some(slot) = slot.filter(|slot| {
-            home_of(slot.1, spec, known.me(), 0).is_some()
-                && known.desired.catalog.home(slot).is_none()
-        }) else {
+        let catalog = &known.desired.catalog;
+        let home = slot.and_then(|slot| catalog.member(&catalog.home(&slot)?.node.parse().ok()?));
+        let Some(slot) =
+            slot.filter(|slot| home_of(slot.1, spec, known.me(), 0).is_some() && home.is_none())
+        else {
             return Ok(());
         };
         let is_near = |node: &NodeId| {
@@ -44,7 +45,7 @@ impl Running {
             .get(&id)
             .map(|since| known.clock.now.monotonic.saturating_sub(*since));
         for node in known.nodes.living_members().filter(is_near) {
-            if waited.unwrap_or_default() < LISTENS_FOR && spec.first_home().is_none() {
+            if waited.unwrap_or_default() < LISTENS_FOR && spec.first_home() != Some(known.me()) {
                 return Err(Missing::anywhere("preparing".to_owned()));
             }
             if is_starting(known, &node, &slot)

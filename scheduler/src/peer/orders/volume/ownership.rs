@@ -12,7 +12,10 @@ use crate::{
     payload::{VolumeHome, json},
     peer::{
         Knowledge,
-        knowledge::{Desired, desired::catalog::name_of_slot},
+        knowledge::{
+            Desired,
+            desired::catalog::{name_of_slot, slot_of_name},
+        },
     },
     reconcile::SlotKey,
     registry::{Key, kind},
@@ -99,6 +102,23 @@ pub(in crate::peer) fn to_record(
         first_used_at: first_use(desired, slot.1, &unchanged).or(continued),
         ..unchanged
     }
+}
+
+/// Whether a finding is a home from before another node restored the data. It may have waited for a full disk.
+pub(in crate::peer) fn undoes_restore(
+    desired: &Desired,
+    key: &Key,
+    payload: Option<&[u8]>,
+) -> bool {
+    let slot = slot_of_name(&key.name).filter(|_| key.kind == kind::VOLUME_HOME);
+    let present = slot.and_then(|slot| desired.catalog.home(&slot));
+    present.zip(payload).is_some_and(|(present, payload)| {
+        serde_json::from_slice::<VolumeHome>(payload).is_ok_and(|found| {
+            found.node != present.node
+                && present.restore.is_some()
+                && found.restore != present.restore
+        })
+    })
 }
 
 /// The write that keeps the service's name when a volume no longer belongs to its slot. So the cluster still knows
