@@ -8,7 +8,7 @@ use super::{
     Checker,
     demand::{Shortage, electorate, has_unrelated_data, lacks_founder, shortages},
 };
-use crate::{World, audit::Exemption};
+use crate::{World, audit::Exemption, machine::Origin};
 
 #[derive(Debug)]
 pub(super) struct CanRun;
@@ -88,12 +88,18 @@ fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
     };
     let area = (0..world.machines.len())
         .filter(|one| world.machines[*one].shares_slots(&world.machines[short.hosts[0]], spec));
-    let homes = Vec::from_iter(area.filter(|one| {
-        world.machines[*one]
-            .contents
-            .get(volume)
-            .is_some_and(|data| data.copy_of.is_none())
-    }));
+    let data = |one: &usize| world.machines[*one].contents.get(volume);
+    let mut homes = Vec::from_iter(
+        area.clone()
+            .filter(|one| data(one).is_some_and(|data| data.copy_of.is_none())),
+    );
+    let is_unwritten = homes.is_empty();
+    // Data that has moved is a copy until a task writes to it.
+    homes.extend(
+        area.filter(|one| {
+            is_unwritten && data(one).is_some_and(|data| data.origin != Origin::Left)
+        }),
+    );
     let view = &world.audit.views[&short.hosts[0]];
     let node = |index: &usize| view.nodes.get(&world.machines[*index].id());
     // Workers neither hand data over nor get any, except inside their zone.
@@ -113,6 +119,6 @@ fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
                 || has_failed && spec.copies().is_none())
     };
     homes.iter().any(is_stuck)
-        || homes.is_empty()
+        || is_unwritten
             && (!has_heir || !world.running().iter().any(|one| world.accepts_orders(*one)))
 }
