@@ -196,7 +196,7 @@ fn show_progress(
     let rate = total.seeds as f64 / started.elapsed().as_secs_f64();
     let all = seeds.end - seeds.start;
     let left = (all - total.seeds.min(all)) as f64 / rate.max(1e-9);
-    let rest = if is_timed {
+    let rest = if is_timed || total.seeds == 0 {
         String::new()
     } else {
         format!(" of {all}, {left:.0} s left")

@@ -187,6 +187,15 @@ impl Cluster {
             .map(|home| home.node_id.as_str())
     }
 
+    /// Whether it has exactly two managers. Neither takes over the other's data by itself.
+    pub(super) fn is_pair(&self) -> bool {
+        self.nodes
+            .iter()
+            .filter(|node| node.spec.role != "worker")
+            .count()
+            == 2
+    }
+
     pub(super) fn node(&self, id: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.id == id)
     }

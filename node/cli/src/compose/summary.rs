@@ -309,9 +309,12 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
         if service.spec.is_per_zone() && !places.is_empty() {
             places = vec!["the machine with a zone's data".to_owned()];
         }
+        let fails_over = service.spec.is_per_zone() || !cluster.is_pair();
+        let outlook =
+            outlook(service, &services).map(|(every, after)| (every, after.filter(|_| fails_over)));
         for place in places {
             waiting
-                .entry((place, outlook(service, &services)))
+                .entry((place, outlook))
                 .or_default()
                 .insert(&service.name);
         }
@@ -376,6 +379,7 @@ async fn print_limits(
     cluster: &Cluster,
 ) -> Result<(), CliError> {
     if cluster.nodes.len() > 1
+        && !cluster.is_pair()
         && services.iter().any(|one| {
             one.spec
                 .copies()

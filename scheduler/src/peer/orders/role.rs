@@ -38,6 +38,12 @@ pub(super) fn draft_demotion(
     let mut warnings: Vec<String> = node_warnings::secrets_read_by(desired, &node)
         .into_iter()
         .collect();
+    let mut specs = desired.catalog.services().values().map(|one| &one.spec);
+    if desired.promoted().count() <= 3
+        && specs.any(|spec| spec.needs_lease() && !spec.is_per_zone())
+    {
+        warnings.push("fewer than three managers remain. Workers don't vote, so their singletons and tasks with copies may stop while a manager is down".to_owned());
+    }
     if !nodes.presence.is_alive(&node) {
         let name = desired.name_for_people(&node);
         warnings.push(format!(
