@@ -120,6 +120,18 @@ impl Holder {
         self.is_urgent = true;
     }
 
+    /// Lets a wanted lease continue that of an earlier run, for which this node's own vote lasts `until`.
+    pub(crate) fn inherit(&mut self, service: &ServiceId, until: Duration) {
+        // Later, this run may give the vote back.
+        let limit = self
+            .voters
+            .as_ref()
+            .map(|voters| self.earlier_leases_end_at(voters));
+        if let Some((lease, limit)) = self.leases.get_mut(service).zip(limit) {
+            lease.inherited_until = until.min(limit);
+        }
+    }
+
     /// Gives a lease back, or stops asking for it. The service's task on this node must have ended before.
     pub fn release(&mut self, service: ServiceId, now: Duration) {
         if self.leases.remove(&service).is_some() {

@@ -28,6 +28,7 @@
 //!   those whose tasks it has found running.
 //!
 //! **With two voters.** A new lease needs both votes. So a holder that is one of the two renews it with its own vote alone.
+//! So does the next run of its agent, if that vote has lasted without a break.
 //!
 //! **If the voters change.** Each set has a number, and only the present set can choose the next one. The choice is
 //! Paxos, with promises that are on the disk before a voter answers. So there is one set for each number. When a voter

@@ -26,9 +26,11 @@ pub struct Table {
     floor: u64,
     grants: BTreeMap<ServiceId, Grant>,
     heard: BTreeMap<NodeId, Heard>,
+    /// The grants whose holder has had the lease, and this vote ever since. Only two voters need to know that.
+    pub(super) renewed: BTreeSet<ServiceId>,
 }
 
-numbered!(Table { 1 waits_until, 2 floor, 3 grants, 4 heard });
+numbered!(Table { 1 waits_until, 2 floor, 3 grants, 4 heard, 5 renewed });
 
 /// A lease that is still valid.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
@@ -131,6 +133,7 @@ impl Table {
             if let Some(number) = own.map(|grant| grant.number) {
                 self.raise(number);
                 self.grants.remove(service);
+                self.renewed.remove(service);
             }
         }
         let run = statement.at.run;
@@ -167,6 +170,11 @@ impl Table {
         if !wanted.is_held && wanted.number < least {
             return Opinion::Low { least };
         }
+        if wanted.is_held
+            && grant.is_some_and(|grant| (grant.run, grant.number) == (run, wanted.number))
+        {
+            self.renewed.insert(wanted.service);
+        }
         // The length of leases may have been shortened. The holder still counts on the longer one.
         let until = grant.map_or(until, |grant| grant.until.max(until));
         let grant = Grant {
@@ -188,6 +196,8 @@ impl Table {
             }
             is_valid
         });
+        self.renewed
+            .retain(|service| self.grants.contains_key(service));
         self.heard.retain(|_, heard| now < heard.until);
     }
 }

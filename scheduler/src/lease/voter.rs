@@ -96,6 +96,12 @@ impl Voter {
         self.table.holder_of(service, now)
     }
 
+    /// The end of its vote for its own node, if that node has had the lease, and this vote ever since.
+    pub(crate) fn own_lease_until(&self, service: &ServiceId, now: Duration) -> Option<Duration> {
+        let (holder, _, until) = self.holder_of(service, now)?;
+        (holder == self.me && self.table.renewed.contains(service)).then_some(until)
+    }
+
     /// The nodes that have its vote for a lease. `None`: it may have forgotten some.
     pub(crate) fn holders(&self, now: Duration) -> Option<BTreeSet<NodeId>> {
         self.table.holders(now)
@@ -193,7 +199,11 @@ impl Voter {
                 if let Some(kept) = self.kept.reserving(highest) {
                     return Err(Box::new(kept));
                 }
-                Ok(self.table.hear(from, statement, voters.length, now))
+                let reply = self.table.hear(from, statement, voters.length, now);
+                if voters.members.len() != 2 {
+                    self.table.renewed.clear();
+                }
+                Ok(reply)
             }
             Request::Confirm => Ok(Reply::Confirmed {
                 number: voters.number,

@@ -32,6 +32,8 @@ pub(super) struct Lease {
     pub(super) paused_until: Duration,
     /// Whether an earlier run of the agent may have had this lease, so that its task may still run here.
     pub(super) runs_here: bool,
+    /// Until this time, this node's own vote for the lease of an earlier run lasts.
+    pub(super) inherited_until: Duration,
 }
 
 impl Lease {
@@ -62,7 +64,8 @@ impl Lease {
         let lasts = |end: Duration| {
             let until = |voter: &VoterId| votes.get(voter).and_then(Vote::until);
             let is_for = |voter: &VoterId| until(voter) >= Some(end);
-            voters.has_majority(is_for) || (self.is_valid(now) && voters.may_renew(me, is_for))
+            let is_renewal = self.is_valid(now) || now < self.inherited_until;
+            voters.has_majority(is_for) || (is_renewal && voters.may_renew(me, is_for))
         };
         let until = ends.filter(|end| lasts(*end)).max();
         let may_grant = |voter: &VoterId| !votes.get(voter).is_some_and(Vote::is_for_another);

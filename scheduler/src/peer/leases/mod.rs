@@ -183,6 +183,9 @@ impl Leases {
         }
         for (key, runs_here) in wanted {
             self.holder.want(*key, *runs_here);
+            if let Some(until) = self.voter.own_lease_until(key, now).filter(|_| *runs_here) {
+                self.holder.inherit(key, until);
+            }
         }
         self.wanted.clone_from(wanted);
     }

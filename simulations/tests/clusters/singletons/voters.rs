@@ -176,6 +176,15 @@ fn of_two_machines_each_goes_on_with_its_singleton_when_the_other_dies() {
         world.cut_power(1 - home);
         pass(&mut world, GROWTH);
         assert_eq!(world.running_tasks(&name), before, "{home} {both_run}");
+        world.kill_agent(home);
+        pass(&mut world, SECOND * 2);
+        world.boot(home);
+        pass(&mut world, SECOND * 30);
+        assert_eq!(
+            world.running_tasks(&name),
+            before,
+            "after a restart: {home} {both_run}"
+        );
         world.end_task(
             home,
             before[0].1,
