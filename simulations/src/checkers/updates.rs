@@ -159,12 +159,13 @@ fn may_wait(world: &World, service: ServiceId) -> bool {
             || plan.pending.iter().any(|slot| slot.service == service)
             || is_kept_by_a_paused_node(&input, service)
     };
-    let lacks_voters = world
-        .audit
-        .views
-        .values()
-        .filter_map(|view| view.services.get(&service))
-        .any(|one| lacks_founder(world, &one.spec));
+    let lacks_voters = world.machines.iter().flat_map(|one| &one.peer).any(|peer| {
+        peer.placement()
+            .0
+            .services
+            .get(&service)
+            .is_some_and(|spec| lacks_founder(world, spec))
+    });
     world
         .audit
         .exempts(Exemption::NoManager, managers.is_empty() || lacks_voters)
