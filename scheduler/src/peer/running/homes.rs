@@ -304,12 +304,20 @@ pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
 }
 
 /// The home of a slot that runs on this node. `None`: it is recorded already, or the slot has its data on another
-/// node, or has no data.
+/// member, or has no data.
 fn unrecorded_home(desired: &Desired, node: NodeId, task: &TaskReport) -> Option<VolumeHome> {
     let slot = (task.service, task.slot);
     let service = desired.catalog.services().get(&task.service)?;
     let former = desired.catalog.home(&slot);
-    let epoch = former.map_or(0, |former| former.epoch);
+    let is_removed = former.is_some_and(|former| {
+        former
+            .node
+            .parse()
+            .is_ok_and(|node| desired.registry.trust().is_revoked(&node))
+    });
+    let epoch = former.map_or(0, |former| former.epoch.saturating_add(is_removed.into()));
+    // If the lost data has copies, a restore records the next home.
+    let former = former.filter(|_| !is_removed || volume::copies::has_copies(desired, &slot));
     let home = home_of(task.slot, &service.spec, node, epoch)?;
     let template = match task.run.max(task.scheduled_for) {
         0 => service.template,
