@@ -129,7 +129,7 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "df260f27f0ee9c58");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "1a975caaeff01f4c");
 }
 
 /// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
@@ -164,4 +164,16 @@ fn lost_data_is_created_again_on_one_node() {
 #[test]
 fn a_home_that_has_waited_for_the_disk_does_not_undo_a_restore() {
     assert_eq!(fuzz::run(10_063).violation, None);
+}
+
+/// A worker runs a slot whose home was removed. Its next task must get the new data.
+#[test]
+fn data_that_a_worker_has_created_again_gets_a_home() {
+    assert_eq!(fuzz::run(10_379).violation, None);
+}
+
+/// On slow links, a switch is back before any node counts as dead. The home returns a little later.
+#[test]
+fn an_outage_that_swim_has_missed_rolls_no_data_back() {
+    assert_eq!(fuzz::run(10_444).violation, None);
 }

@@ -38,6 +38,10 @@ pub(crate) fn receive(
         false => sync.heard_roots(known, out, from, heartbeat),
     }
     let swim = |known: &mut Knowledge, from, packet: &[u8]| {
+        known
+            .nodes
+            .outages
+            .heard(&known.nodes.presence, from, known.clock.now.monotonic);
         if let Err(error) = known
             .nodes
             .membership

@@ -6,6 +6,7 @@ pub(in crate::peer) mod living;
 pub(in crate::peer) mod paths;
 pub(in crate::peer) mod presence;
 
+mod outages;
 use std::{collections::BTreeSet, time::Duration};
 
 use bincode::Decode;
@@ -43,6 +44,7 @@ pub(crate) struct Nodes {
     pub(crate) living_here: Living,
     pub(crate) uplinks: paths::Uplinks,
     pub(crate) relays: paths::Relays,
+    pub(crate) outages: outages::Outages,
     /// Nodes that came up before this node knew their names. They are logged later.
     pub(crate) nameless: BTreeSet<NodeId>,
     /// The latest records of all nodes.
@@ -89,6 +91,7 @@ impl Nodes {
             uplinks: paths::Uplinks::default(),
             relays: paths::Relays::default(),
             nameless: BTreeSet::new(),
+            outages: outages::Outages::default(),
             observed: Observed::default(),
             ports: Vec::new(),
             guests: Vec::new(),

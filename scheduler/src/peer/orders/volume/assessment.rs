@@ -237,6 +237,8 @@ fn home(
     );
     if is_gone || has_left {
         let lost_at = known.nodes.presence.changed_at(&node);
+        let is_unwitnessed = lost_at <= majority_since
+            || (known.nodes.outages.is_unheard(&node) && !known.desired.is_distant(&node));
         let since = majority_since
             .filter(|_| is_gone)
             .map(|since| since.max(lost_at.unwrap_or_default()));
@@ -246,7 +248,7 @@ fn home(
             }),
             cause: match (has_left, reboots) {
                 (true, true) => Silence::Reboot,
-                _ if is_gone && lost_at <= majority_since => Silence::Unwitnessed,
+                _ if is_gone && is_unwitnessed => Silence::Unwitnessed,
                 (true, false) => Silence::Shutdown,
                 (false, _) => Silence::Sudden,
             },
