@@ -65,9 +65,15 @@ impl Checker for Updates {
         }
         for service in touched {
             let down = self.down.get(&service).into_iter().flatten();
-            // Slots that another node has stopped count only if this node sees that node.
+            // Slots that another node has stopped count only if the two see each other.
             let is_known = |(_, by): &(&Slot, &usize)| {
-                **by == machine || peer.sees_alive(&world.machines[**by].id())
+                let other = &world.machines[**by];
+                **by == machine
+                    || (peer.sees_alive(&other.id())
+                        && other
+                            .peer
+                            .as_ref()
+                            .is_none_or(|other| other.sees_alive(&peer.me())))
             };
             let is_wanted = |(slot, _): &(&Slot, &usize)| peer.wants(service, **slot);
             // The simulator can't see what a hostile member does with its slots.
