@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    payload::VolumeMove,
+    peer::Peer,
     placement::Input,
+    registry::kind,
     spec::Availability,
     task::{ServiceId, Slot},
 };
@@ -106,7 +109,10 @@ impl Once {
                 && liar.is_some_and(|liar| !peer.registry().trust().is_demoted(&liar));
             audit.exempts(
                 Exemption::DataStranded,
-                runs == 1 && (is_stranded || is_on_worker),
+                runs == 1
+                    && (is_stranded
+                        || is_on_worker
+                        || awaits_target(world, peer, input.homes.get(slot).map(|home| home.node))),
             ) || audit.exempts(
                 Exemption::Hostile,
                 may_move_to_liar || (liar.is_some() && plan.owner(slot.0, slot.1) == liar),
@@ -132,6 +138,21 @@ impl Once {
             )),
         }
     }
+}
+
+/// Whether a user has ordered a move from this home to a machine that is off. A drain does not overrule that choice.
+fn awaits_target(world: &World, peer: &Peer, home: Option<NodeId>) -> bool {
+    let registry = peer.registry();
+    let mut orders = registry
+        .of_kind("default", kind::VOLUME_MOVE)
+        .filter_map(|(key, ..)| registry.read_as::<VolumeMove>(key));
+    orders.any(|(order, _)| {
+        order.from.parse().ok() == home
+            && order
+                .to
+                .parse()
+                .is_ok_and(|to| peer.roster().any(|node| node == to) && !is_alive(world, &to))
+    })
 }
 
 /// The slots that run on paused nodes.
