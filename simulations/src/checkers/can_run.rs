@@ -3,12 +3,13 @@
 //! Why: other rules compare the tasks with the plan, so they miss a plan that gives up too early.
 
 use shoal_membership::NodeId;
+use shoal_scheduler::peer::Peer;
 
 use super::{
     Checker,
     demand::{Shortage, electorate, has_unrelated_data, lacks_founder, shortages},
 };
-use crate::{World, audit::Exemption, machine::Origin};
+use crate::{Machine, World, audit::Exemption, machine::Origin};
 
 #[derive(Debug)]
 pub(super) struct CanRun;
@@ -70,14 +71,31 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
         || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
 }
 
-/// Whether each host has a leftover of the volume from which the present data, if there is any, does not descend.
+/// Whether each host has a leftover of the volume from which the present data, if there is any, does not descend. Data that a
+/// restore has replaced is not the present data, even if the machine with the restored data is lost.
 fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
-    let has_lost_machine = !world.former_ids.is_empty() || world.hacked_machine().is_some();
+    let (spec, has_lost_machine) = (
+        &short.service.spec,
+        !world.former_ids.is_empty() || world.hacked_machine().is_some(),
+    );
+    let has_home = |peer: &Peer| {
+        peer.placement().0.homes.iter().any(|(slot, home)| {
+            slot.0 == short.service.id && !world.former_ids.contains_key(&home.node)
+        })
+    };
+    let has_old_data = |host: &Machine| {
+        let has_leftover = spec.container().mounts.iter().any(|mount| {
+            host.contents
+                .get(&mount.source)
+                .is_some_and(|data| data.origin == Origin::Left)
+        });
+        has_unrelated_data(world, host, spec) || (has_leftover && !host.peer.iter().any(has_home))
+    };
     has_lost_machine
         && short
             .hosts
             .iter()
-            .all(|host| has_unrelated_data(world, &world.machines[*host], &short.service.spec))
+            .all(|host| has_old_data(&world.machines[*host]))
 }
 
 /// Whether the service's data is on no host, and may not go to one by itself.
