@@ -48,6 +48,8 @@ pub struct Advice {
     pub(crate) should_yield: bool,
     /// Whether another node may hold it, perhaps beyond a partition.
     pub(super) may_have_rival: bool,
+    /// Whether a node is suspected or down. The holder may be cut off with it, and not be missed yet.
+    pub(super) misses_a_node: bool,
     pub(super) is_alone: bool,
     pub(super) is_leaving: bool,
 }
@@ -87,6 +89,7 @@ pub fn advise(address: IpAddr, me: &Candidate, others: &[Candidate]) -> Advice {
         may_have_rival: others
             .iter()
             .any(|one| !one.is_up || one.standing.is_some_and(Standing::holds)),
+        misses_a_node: up().count() < others.len(),
         is_alone: up().next().is_none(),
         is_leaving: me.fitness == Fitness::Leaving,
     }

@@ -18,6 +18,8 @@ const EAGER: Duration = Duration::from_secs(1);
 const CALM: Duration = Duration::from_secs(10);
 /// After this time without an announcement, a node probes even if another one claims the address.
 const SILENCE_MAX: Duration = Duration::from_secs(35);
+/// The same while a node is missing, because the holder is eager then.
+const EAGER_SILENCE_MAX: Duration = Duration::from_secs(4);
 /// How long a node that stops waits for its successor.
 const HANDOVER_MAX: Duration = Duration::from_secs(3);
 
@@ -194,7 +196,12 @@ impl Waiting {
             (*self.vacant_since.get_or_insert(now)).max(self.heard_at + TURN)
         } else {
             (self.vacant_since, self.blocker) = (None, None);
-            self.heard_at + SILENCE_MAX
+            self.heard_at
+                + if advice.misses_a_node {
+                    EAGER_SILENCE_MAX
+                } else {
+                    SILENCE_MAX
+                }
         };
         let begins_at = first_at + TURN.saturating_mul(advice.rank);
         // After a standstill, the earlier probes say nothing.
