@@ -33,7 +33,8 @@ impl Scope {
         }
     }
 
-    /// The nodes from which voters are chosen. The cluster's are in its centre, which all zones can dial.
+    /// The nodes from which voters are chosen. The cluster's are in its centre, which all zones can dial. If that has no manager,
+    /// they are in the zone with the most.
     pub(super) fn candidates(&self, desired: &Desired) -> Vec<NodeId> {
         let nodes = desired
             .catalog
@@ -45,7 +46,22 @@ impl Scope {
                 .filter(|node| self.trusts(desired, node)),
         );
         if trusted.is_empty() && *self == Self::Cluster {
-            desired.promoted().collect()
+            // Nodes of different zones may be unable to dial each other.
+            let managers = |nodes: &[NodeId]| {
+                Vec::from_iter(
+                    nodes
+                        .iter()
+                        .copied()
+                        .filter(|node| self.trusts(desired, node)),
+                )
+            };
+            desired
+                .catalog
+                .zones()
+                .values()
+                .map(|nodes| managers(nodes))
+                .max_by_key(Vec::len)
+                .unwrap_or_default()
         } else {
             trusted
         }
