@@ -199,6 +199,24 @@ impl Registry {
         names.map(|key| (key, payload.clone())).collect()
     }
 
+    /// The resignations that answer demotions among these writes. No node accepts them without their demotion.
+    fn resignations_for(&self, writes: &[WriteId]) -> Vec<WriteId> {
+        let demotions = Vec::from_iter(
+            writes
+                .iter()
+                .filter_map(|id| self.held(id))
+                .filter(|one| demoted_by(&one.write).is_some()),
+        );
+        self.of_kind("system", kind::RESIGNATION)
+            .filter(|(key, ..)| {
+                demotions
+                    .iter()
+                    .any(|one| key.name.starts_with(&one.write.key.name))
+            })
+            .map(|(_, _, signed)| signed.id())
+            .collect()
+    }
+
     /// Drops writes that promoted members refuse. Returns the entries that changed. For these keys this node now lacks
     /// what the others hold, so it accepts older writes too, even those that a purge covers. Such purges go along: a node that took them
     /// from this one would refuse the writes for ever, even if a manager endorses them.
@@ -210,7 +228,8 @@ impl Registry {
                 .filter_map(|id| self.held(id))
                 .flat_map(|signed| self.purges_over(&signed)),
         );
-        for id in refused.iter().chain(&purges) {
+        let resignations = self.resignations_for(refused);
+        for id in refused.iter().chain(&purges).chain(&resignations) {
             let Some(key) = self.key_of_digest(id.key).cloned() else {
                 continue;
             };

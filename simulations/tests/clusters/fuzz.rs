@@ -177,3 +177,21 @@ fn data_that_a_worker_has_created_again_gets_a_home() {
 fn an_outage_that_swim_has_missed_rolls_no_data_back() {
     assert_eq!(fuzz::run(10_444).violation, None);
 }
+
+/// On slow links, SWIM probes the other missing nodes first.
+#[test]
+fn a_floating_address_is_taken_before_its_holder_is_suspected() {
+    assert_eq!(fuzz::run(40_096).violation, None);
+}
+
+/// A removed node demotes another one, which resigns and later drops the demotion.
+#[test]
+fn a_resignation_goes_with_its_demotion() {
+    assert_eq!(fuzz::run(40_344).violation, None);
+}
+
+/// The head office loses its only manager, and all shops are behind NAT.
+#[test]
+fn voters_outside_of_the_centre_reach_each_other() {
+    assert_eq!(fuzz::run(40_773).violation, None);
+}

@@ -118,8 +118,20 @@ impl Endorsing {
         let due = now.saturating_add(known.config.timing.sync_delay * DROP_IN_SYNC_DELAYS);
         let registry = &known.desired.registry;
         self.refused.retain(|id, _| registry.held(id).is_some());
+        // Without its demotion, this node may endorse the other writes. So that one goes first.
+        let demotes_me = |id: &&WriteId| {
+            registry.held(id).is_some_and(|one| {
+                one.write.key.kind == kind::DEMOTION
+                    && one.write.key.name.starts_with(&known.me().to_string())
+            })
+        };
+        let demotions = Vec::from_iter(refused.iter().filter(demotes_me).copied());
         let mut dropped = Vec::new();
-        for id in refused {
+        for id in if demotions.is_empty() {
+            refused
+        } else {
+            &demotions
+        } {
             let Some(signed) = registry.held(id) else {
                 continue;
             };
