@@ -2,9 +2,28 @@
 
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { Dialog } from "./dialog.js";
-import { json } from "./server.js";
+import { Editor, editRequest } from "./editor.js";
+import { lines, request as send } from "./server.js";
 
-const run = (body) => json("api/actions", { body }).catch((error) => ({ IsOk: false, Output: error.message }));
+const LIVE_LINES = 15;
+
+/** Runs an action, and returns its result. Meanwhile, `show` gets the last lines of its output. */
+async function run(body, show = () => {}) {
+  let printed = [];
+  try {
+    for await (const arrived of lines(await send("api/actions/live", { body }))) {
+      const parts = arrived.map((line) => JSON.parse(line));
+      if (typeof parts.at(-1) === "object") return parts.at(-1);
+      printed = [...printed, ...parts].slice(-LIVE_LINES);
+      show(printed.join(""));
+    }
+    throw new Error("The connection has ended. The action may still go on.");
+  } catch (error) {
+    return { IsOk: false, Output: printed.join("") + error.message };
+  }
+}
+
+const ofApp = (verb, Verb = verb) => ({ verb, request: ({ app }) => ({ Kind: "App", App: app.Name, Verb }) });
 
 function DeployFields() {
   const text = useRef();
@@ -22,7 +41,7 @@ function DeployFields() {
       <label>Variables, as in a .env file <textarea name="variables" rows="3" spellcheck=${false} /></label>
       <label class="check"><input type="checkbox" name="prune" /> Remove services of the stack that the file no longer has</label>
     </details>
-    <p class="faint">Only this file is sent. If it refers to files beside it, use <code>shoal stack deploy</code>.</p>`;
+    <p class="faint">Only this file is sent. For a file that was written for Docker Compose, choose New app under Apps.</p>`;
 }
 
 function SettleFields({ service }) {
@@ -43,6 +62,14 @@ function SettleFields({ service }) {
 
 // For each action: the words on its button, its fields, and the request for the values of these fields.
 const ACTIONS = {
+  New: { verb: "Deploy", subject: "a new app", Fields: Editor, request: editRequest },
+  Edit: { verb: "Deploy", Fields: Editor, request: editRequest },
+  GoBack: { verb: "Deploy", Fields: ({ app }) => html`<${Editor} app=${app} goesBack />`, request: editRequest },
+  Stop: ofApp("Stop"),
+  Start: ofApp("Start"),
+  Restart: ofApp("Restart"),
+  Undo: ofApp("Undo"),
+  Down: ofApp("Remove", "Down"),
   Deploy: {
     verb: "Deploy",
     Fields: DeployFields,
@@ -88,16 +115,16 @@ function Output({ text }) {
 }
 
 export function ActionDialog({ action, close }) {
-  const { verb, Fields, request } = ACTIONS[action.kind];
+  const { verb, subject = "a stack", Fields, request } = ACTIONS[action.kind];
   const form = useRef();
   // `planned` is the request whose plan is shown. Only that request can be made.
-  const [{ planned, result, isBusy, isDone }, setStep] = useState({});
+  const [{ planned, result, live, isBusy, isDone }, setStep] = useState({});
   const submit = async (event) => {
     event?.preventDefault();
     if (isBusy) return;
     const body = planned ?? request(action, Object.fromEntries(new FormData(form.current)));
     setStep({ isBusy: true });
-    const result = await run({ ...body, IsPlan: !planned });
+    const result = await run({ ...body, IsPlan: !planned }, (live) => planned && setStep({ isBusy: true, live }));
     setStep({ result, planned: result.IsOk && !planned ? body : undefined, isDone: result.IsOk && Boolean(planned) });
   };
   useEffect(() => void (Fields || submit()), []);
@@ -105,11 +132,12 @@ export function ActionDialog({ action, close }) {
     const shown = form.current.querySelector(".result");
     shown?.focus({ preventScroll: true });
     shown?.scrollIntoView();
-  }, [result]);
+  }, [result, Boolean(live)]);
   const heading = isDone ? "Done" : planned ? "Plan" : "That did not work";
-  return html`<${Dialog} title="${verb} ${(action.service ?? action.node ?? action.stack)?.Name ?? "a stack"}" close=${close}>
+  return html`<${Dialog} title="${verb} ${(action.service ?? action.node ?? action.stack ?? action.app)?.Name ?? subject}" close=${close}>
     <form ref=${form} onSubmit=${submit} onInput=${() => setStep({})}>
       <fieldset class="plain" disabled=${isBusy} hidden=${isDone}>${Fields && html`<${Fields} ...${action} />`}</fieldset>
+      ${live && html`<section class="result" tabindex="-1" role="log" aria-label="Output"><pre class="wrapped">${live}</pre></section>`}
       ${result && html`<section class="result ${result.IsOk ? "" : "bad"}" tabindex="-1" aria-label=${heading}>
         <h3>${heading}</h3>
         <${Output} text=${action.node ? result.Output.replace(action.node.ID, action.node.Name) : result.Output} />

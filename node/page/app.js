@@ -3,6 +3,7 @@
 
 import { html, render, useEffect, useState } from "./vendor/preact.js";
 import { ActionDialog } from "./actions.js";
+import { Apps } from "./apps.js";
 import { Data } from "./data.js";
 import { Dialog } from "./dialog.js";
 import { Machines } from "./machines.js";
@@ -12,9 +13,9 @@ import { Services } from "./services.js";
 import { Sites } from "./sites.js";
 import { TaskDialog } from "./task.js";
 import { Timeline } from "./timeline.js";
-import { nodeName } from "./words.js";
+import { counted, nodeName } from "./words.js";
 
-const VIEWS = { Machines, Services, Sites, Network, Timeline, Data };
+const VIEWS = { Machines, Apps, Services, Sites, Network, Timeline, Data };
 const ALARMS_SHOWN = 2;
 
 /** Reads a value again after each of these events of the window. */
@@ -58,14 +59,21 @@ function Problems({ overview, act }) {
   const alarms = overview.Alarms.map((text) => html`<p key=${text} class="banner bad">${text}</p>`);
   const conflicts = overview.Services.filter((service) => service.Conflicts.length > 0);
   const warnings = overview.Warnings.filter((text) => !text.includes("shoal conflicts show"));
-  return html`
-    ${alarms.slice(0, ALARMS_SHOWN)}
-    ${alarms.length > ALARMS_SHOWN && html`<details><summary>${alarms.length - ALARMS_SHOWN} more</summary>${alarms.slice(ALARMS_SHOWN)}</details>`}
+  const isPhone = useWindow(["resize"], () => matchMedia("(max-width: 46rem)").matches);
+  const shown = isPhone ? alarms.length : ALARMS_SHOWN;
+  const all = html`
+    ${alarms.slice(0, shown)}
+    ${alarms.length > shown && html`<details><summary>${alarms.length - shown} more</summary>${alarms.slice(shown)}</details>`}
     ${warnings.map((text) => html`<p key=${text} class="banner warn">${text}</p>`)}
     ${conflicts.map((service) => html`<p key=${service.ID} class="banner warn">
       ${service.Name} was changed on two sides of a partition.
       <button onClick=${() => act({ kind: "Settle", service })}>Settle the conflict</button>
     </p>`)}`;
+  const texts = [...overview.Alarms, ...overview.Warnings];
+  if (!isPhone || texts.length === 0) return all;
+  return html`<details class="problems">
+    <summary class="banner ${alarms.length > 0 ? "bad" : "warn"}">${counted(texts.length, "problem")}: ${texts[0]}</summary>${all}
+  </details>`;
 }
 
 function SignOut({ close }) {

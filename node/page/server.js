@@ -47,6 +47,17 @@ export async function* pieces(answer) {
   for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value;
 }
 
+/** The lines of an answer, in the batches in which they arrive. */
+export async function* lines(answer) {
+  const decoder = new TextDecoder();
+  let rest = "";
+  for await (const bytes of pieces(answer)) {
+    const whole = (rest + decoder.decode(bytes, { stream: true })).split("\n");
+    rest = whole.pop();
+    yield whole;
+  }
+}
+
 export const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 
 /** Calls `show` with each overview, and `lose` when the connection fails, until the signal is aborted. */
@@ -85,12 +96,8 @@ async function* once(signal) {
 
 // Server-sent events. The browser's own EventSource can't send the token.
 async function* events(signal) {
-  const decoder = new TextDecoder();
-  let rest = "";
-  for await (const bytes of pieces(await request("api/shoal/v1/overview/events", { signal }))) {
-    const lines = (rest + decoder.decode(bytes, { stream: true })).split("\n");
-    rest = lines.pop();
-    const last = lines.findLast((line) => line.startsWith("data: "));
+  for await (const arrived of lines(await request("api/shoal/v1/overview/events", { signal }))) {
+    const last = arrived.findLast((line) => line.startsWith("data: "));
     if (last) yield JSON.parse(last.slice("data: ".length));
   }
 }

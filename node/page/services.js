@@ -15,13 +15,21 @@ function state(service, troubled) {
   return [count, service.Running === 0 ? "bad" : "warn"];
 }
 
+/** A published port, such as 8080:80/tcp. The page itself may be behind a tunnel, so a link then has the machine's address. */
+function Port({ port, overview }) {
+  const [, published, target] = port.match(/^([1-9]\d*):(\d+)\/tcp$/) ?? [];
+  const own = overview.Nodes.find((node) => node.ID === overview.NodeID)?.Address?.replace(/:\d+$/, "");
+  const host = ["127.0.0.1", "localhost"].includes(location.hostname) && own ? own : location.hostname;
+  return published ? html`<a href="${target.endsWith("443") ? "https" : "http"}://${host}:${published}" target="_blank" rel="noreferrer">${port}</a>` : port;
+}
+
 function Service({ service, overview, act, open }) {
   const troubled = (overview.Sites ?? []).filter((site) => site.ServiceID === service.ID && site.Troubles.length > 0);
   const [words, tone] = state(service, troubled);
   const button = (kind, text) => html`<button aria-label="${text} ${service.Name}" onClick=${() => act({ kind, service })}>${text}</button>`;
   return html`<section class="card ${tone}" aria-label=${service.Name}>
     <div class="heading"><h3>${service.Name}</h3><span class="state ${tone}">${words}</span></div>
-    <p class="faint">${[service.Image, service.Mode, ...service.Ports].filter(Boolean).join(" · ")}</p>
+    <p class="faint">${[service.Image, service.Mode].filter(Boolean).join(" · ")}${service.Ports.map((port) => html` · <${Port} port=${port} overview=${overview} />`)}</p>
     ${service.Update?.IsOver === false && html`<p class="banner warn">${service.Update.Message}</p>`}
     ${troubled.slice(0, 3).map((site) => html`<p class="banner ${tone}">${site.URL}: ${site.Troubles[0]}</p>`)}
     ${service.Job && html`<${Job} service=${service} now=${overview.Time} />`}

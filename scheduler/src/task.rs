@@ -27,6 +27,17 @@ pub enum Slot {
     Node(shoal_membership::NodeId),
 }
 
+impl Slot {
+    /// `None`: it is the slot of a global service.
+    #[must_use]
+    pub const fn number(self) -> Option<u64> {
+        match self {
+            Self::Number(number) => Some(number),
+            Self::Node(_) => None,
+        }
+    }
+}
+
 impl fmt::Display for Slot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

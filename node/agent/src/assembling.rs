@@ -25,9 +25,9 @@ use super::{
     start::Start,
     tasks::adopted_task,
 };
-use crate::floating::Floating;
 use crate::{
     balancing::{Guests, PortTroubles},
+    floating::Floating,
     joining::enter::Entered,
     persistence::{disk::DiskThread, granted, known_members::KnownMembers, saved_state},
     system::{alarm::Alarm, signals::Signals},
@@ -56,6 +56,10 @@ impl Start {
         let secret = self.identity.secret.clone();
         let vault = Vault::new(secret.clone());
         let files = Arc::new(TaskFiles::adopt(&memory.tasks, vault, self.files_folder));
+        let of_tasks = files.clone();
+        frontend
+            .storage
+            .follow_edits(move |edited| of_tasks.edit(edited));
         let disk = DiskThread::start(store, self.identity, inputs.clone())?;
         let (sites, trouble) = (frontend.site_troubles, disk.trouble());
         let ports = PortTroubles::new(closed, sites, networks.clone(), trouble);

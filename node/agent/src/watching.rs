@@ -8,10 +8,7 @@ use axum::{
     middleware::from_fn_with_state,
     routing::get,
 };
-use shoal_api::{
-    Handle, NewLink, NodeState, Question,
-    monitor::{Notifier, Recorder},
-};
+use shoal_api::{Handle, NewLink, NodeState, Question, monitor::Recorder};
 use shoal_client::{client::AgentClient, page::Page};
 use shoal_host::{
     http_server,
@@ -132,15 +129,8 @@ pub(super) fn start(
             recorder.run_with(overview).await;
         }
     }));
-    for recipient in args.notify.iter().cloned() {
-        let notifier = Notifier {
-            recipient,
-            data_dir: args.data_dir.clone(),
-            view: handle.view.clone(),
-            observations: monitor.observations.subscribe(),
-        };
-        tokio::spawn(stop.clone().run_until_cancelled_owned(notifier.run()));
-    }
+    let notifying = shoal_api::notify(handle.clone(), args.data_dir.clone(), args.notify.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(notifying));
     let (meter, (full, full_disks)) = (monitor.meter.clone(), watch::channel(Vec::new()));
     tokio::spawn(
         stop.clone()

@@ -79,8 +79,17 @@ pub fn empty_file() -> Vec<u8> {
     serde_json::to_vec(&[item]).unwrap_or_default()
 }
 
-/// Creates the files of a bundle at `root`, which must not exist. Writes nothing outside of it.
-pub fn unpack(bundle: &[u8], root: &Path) -> io::Result<()> {
+/// The bundle of a single file, with other contents.
+pub fn with_contents(bundle: &[u8], contents: &[u8]) -> Option<Vec<u8>> {
+    let [item]: [Item; 1] = serde_json::from_slice(bundle).ok()?;
+    serde_json::to_vec(&[Item {
+        data: Some(STANDARD.encode(contents)),
+        ..item
+    }])
+    .ok()
+}
+
+fn items_of(bundle: &[u8]) -> io::Result<Vec<(Item, Option<Vec<u8>>)>> {
     // The error must not quote the value.
     let invalid = || io::Error::other("its value is not a bundle of files");
     let items: Vec<Item> = serde_json::from_slice(bundle).map_err(|_| invalid())?;
@@ -92,12 +101,68 @@ pub fn unpack(bundle: &[u8], root: &Path) -> io::Result<()> {
     if items.len() > ITEMS_MAX || !items.iter().all(stays_inside) {
         return Err(invalid());
     }
-    for item in items {
+    let decoded = items.into_iter().map(|mut item| {
+        let data = item
+            .data
+            .take()
+            .map(|data| STANDARD.decode(data))
+            .transpose();
+        Ok((item, data.map_err(|_| invalid())?))
+    });
+    decoded.collect()
+}
+
+/// The paths in a bundle, each with its contents unless it is a folder. That of the root is empty.
+pub fn contents(bundle: &[u8]) -> io::Result<std::collections::BTreeMap<PathBuf, Option<Vec<u8>>>> {
+    Ok(items_of(bundle)?
+        .into_iter()
+        .map(|(item, data)| (item.path, data))
+        .collect())
+}
+
+/// Creates the files of a bundle at `root`, which must not exist. Writes nothing outside of it.
+pub fn unpack(bundle: &[u8], root: &Path) -> io::Result<()> {
+    write(items_of(bundle)?, root, false)
+}
+
+/// Gives an unpacked bundle the files of another one. Files are changed in place, so that their mounts show the change.
+pub fn update(bundle: &[u8], root: &Path) -> io::Result<()> {
+    let (items, mut open) = (items_of(bundle)?, vec![PathBuf::new()]);
+    while let Some(folder) = open.pop().filter(|_| root.is_dir()) {
+        for entry in fs::read_dir(root.join(&folder))? {
+            let entry = entry?;
+            let (path, kind) = (folder.join(entry.file_name()), entry.file_type()?);
+            let stays = items.iter().any(|(item, data)| {
+                item.path == path
+                    && if data.is_some() {
+                        kind.is_file()
+                    } else {
+                        kind.is_dir()
+                    }
+            });
+            match (stays, kind.is_dir()) {
+                (true, is_folder) => open.extend(is_folder.then_some(path)),
+                (false, true) => fs::remove_dir_all(entry.path())?,
+                (false, false) => fs::remove_file(entry.path())?,
+            }
+        }
+    }
+    write(items, root, true)
+}
+
+fn write(items: Vec<(Item, Option<Vec<u8>>)>, root: &Path, may_exist: bool) -> io::Result<()> {
+    for (item, data) in items {
         let place: PathBuf = root.components().chain(item.path.components()).collect();
-        match item.data {
-            Some(data) => File::create_new(&place)?
-                .write_all(&STANDARD.decode(data).map_err(|_| invalid())?)?,
-            None => fs::create_dir(&place)?,
+        match (data, may_exist && place.exists()) {
+            (Some(data), false) => File::create_new(&place)?.write_all(&data)?,
+            (None, false) => fs::create_dir(&place)?,
+            (Some(data), true) if fs::read(&place)? != data => {
+                // A reader must not find the file empty.
+                let mut file = File::options().write(true).open(&place)?;
+                file.write_all(&data)?;
+                file.set_len(data.len() as u64)?;
+            }
+            (_, true) => {}
         }
         match chown(&place, Some(item.owner.0), Some(item.owner.1)) {
             // Only root can change owners.
@@ -127,6 +192,28 @@ mod tests {
         std::os::unix::fs::symlink(at("to/bin/run"), at("from/link")).unwrap();
         fs::write(at("to/large"), vec![0; 300 << 10]).unwrap();
         assert_eq!((pack(&at("from")), pack(&at("to"))), (None, None));
+    }
+
+    #[test]
+    fn an_update_changes_files_in_place_and_removes_the_rest() {
+        let top = tempfile::tempdir().unwrap();
+        let at = |path: &str| top.path().join(path);
+        for folder in ["new/was-file", "old/gone"] {
+            fs::create_dir_all(at(folder)).unwrap();
+        }
+        for (file, text) in [
+            ("new/conf", "b"),
+            ("new/was-file/c", "c"),
+            ("old/conf", "aaa"),
+            ("old/was-file", ""),
+            ("old/gone/d", ""),
+        ] {
+            fs::write(at(file), text).unwrap();
+        }
+        let mounted = File::open(at("old/conf")).unwrap();
+        update(&pack(&at("new")).unwrap(), &at("old")).unwrap();
+        assert_eq!(pack(&at("old")), pack(&at("new")));
+        assert_eq!(io::read_to_string(mounted).unwrap(), "b");
     }
 
     #[test]

@@ -125,6 +125,12 @@ pub enum DataJob {
     Room,
     /// Answer: the names of the node's volumes that are on the same disk as this repository.
     OnSameDisk { repository: Repository },
+    /// Answer: whether a folder's data is in the folder itself, so that its anchor holds none.
+    IsInFolder { anchor: String },
+    /// Answer: whether a user has sent the data of a volume to this node.
+    IsChosenHome { volume: String },
+    /// Answer: nothing, once the node's tasks have the files of the edit with this id.
+    AwaitEdit { secret: String },
 }
 
 /// Why a snapshot was made outside of the regular copies.

@@ -2,6 +2,7 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
+pub mod apps;
 pub mod bundle;
 pub mod certificates;
 pub mod contents;

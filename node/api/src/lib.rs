@@ -8,6 +8,7 @@
 //! JSON, statuses and messages are as recorded from dockerd 20.10 with the docker client 28.2. Paths begin with a
 //! version from `/v1.24` to `/v1.51`, or have none. Requests that Docker's API lacks are below `/shoal/v1`.
 
+mod apps;
 mod backend;
 mod cluster;
 mod compat;
@@ -17,6 +18,7 @@ mod http;
 mod logs;
 pub mod monitor;
 mod networks;
+mod page;
 mod people;
 mod people_routes;
 mod router;
@@ -30,6 +32,7 @@ mod watching;
 mod tests;
 
 pub use people::Entrance;
+pub use watching::recipients::notify;
 
 pub use self::{
     backend::{
@@ -54,6 +57,5 @@ pub use self::{
         socket::{Socket, SocketError, bind},
     },
 };
-
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::{Identity, LogQuery, LogStream};

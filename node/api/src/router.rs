@@ -11,6 +11,7 @@ use super::{
     logs, networks, people_routes, services, tasks, volumes,
 };
 use crate::{
+    apps::{projects, stopping},
     backend::handle::AgentHandle,
     cluster::{
         held_back, info, init_join, nodes, partitions, ping, readiness, shoal, swarm,
@@ -20,9 +21,10 @@ use crate::{
         anywhere, container_list, container_networks, engine_proxy, local_names, pruning,
     },
     http::{streams, streams::StreamPermits},
+    page,
     services::{distribution, planned, service_orders},
     volumes::{cluster_volumes, keeping, snapshots, volume_list, volume_moves},
-    watching::{events, failures, journal, metrics, overview, sites},
+    watching::{events, failures, journal, metrics, notifications, overview, sites, status},
 };
 
 /// The handlers, for paths without a version.
@@ -45,6 +47,10 @@ pub(super) fn routes(
         .layer(middleware::from_fn_with_state(
             handle.clone(),
             anywhere::route,
+        ))
+        .layer(middleware::from_fn_with_state(
+            handle.clone(),
+            stopping::by_name,
         ))
         .layer(Extension(engine_proxy::Stop(stop)))
         .with_state(handle.clone());
@@ -131,7 +137,11 @@ fn shoal_routes() -> Router<AgentHandle> {
         .route("/protection", get(volume_list::protection))
         .route("/metrics", get(metrics::all))
         .route("/overview", get(overview::once))
-        .route("/page/links", post(overview::new_link))
+        .nest("/page", page::routes())
+        .route("/projects/{id}/open", post(projects::open))
+        .route("/edits", post(projects::watch))
+        .route("/notifications/test", post(notifications::test))
+        .route("/status", get(status::get))
         .route("/plan/nodes/{id}", post(nodes::plan))
         .route("/timeline", get(overview::timeline))
         .route("/usage", get(overview::usage))

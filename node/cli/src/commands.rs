@@ -1,5 +1,6 @@
 //! The top-level commands, and the modules that run them.
 
+use crate::{notify, status};
 use std::path::PathBuf;
 
 use clap::Subcommand;
@@ -43,13 +44,18 @@ pub(super) enum TopCommand {
     #[command(subcommand)]
     Node(node::NodeCommand),
     /// Run an app from its Compose file, as `docker compose` does
-    Compose(compose::ComposeArgs),
+    Compose(Box<compose::ComposeArgs>),
     /// Manage stacks: services from Compose files
     #[command(subcommand)]
     Stack(stack::StackCommand),
     /// Manage services
     #[command(subcommand)]
     Service(service::ServiceCommand),
+    /// Show alarms, apps with their protection, and what the death of each machine would cost; exits with 4 if there is an alarm
+    Status(status::StatusArgs),
+    /// Manage the addresses that get a message when something fails
+    #[command(subcommand)]
+    Notify(notify::NotifyCommand),
     /// List the containers of all machines
     Ps(ps::PsArgs),
     /// Watch machines and tasks in the terminal
@@ -133,7 +139,9 @@ pub(super) async fn dispatch(
         TopCommand::Cluster(command) => lock::run(session, command).await,
         TopCommand::Node(command) => node::run(session, command).await,
         TopCommand::Stack(command) => stack::run(session, parts.load_stack, command).await,
-        TopCommand::Compose(args) => compose::run(session, args).await,
+        TopCommand::Compose(args) => Box::pin(compose::run(session, *args)).await,
+        TopCommand::Status(args) => status::run(session, &args).await,
+        TopCommand::Notify(command) => notify::run(session, command).await,
         TopCommand::Service(command) => service::run(session, command).await,
         TopCommand::Ps(args) => ps::run(session, args).await,
         TopCommand::Top => top::run(session).await,

@@ -11,7 +11,12 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Apps",
         &["compose", "stack", "service", "network", "secret", "config"],
     ),
-    ("Watching", &["ps", "top", "ui", "why", "events", "info"]),
+    (
+        "Watching",
+        &[
+            "status", "notify", "ps", "top", "ui", "why", "events", "info",
+        ],
+    ),
     ("Data", &["volume", "snapshot", "backup", "recover"]),
     (
         "Machines",

@@ -3,7 +3,7 @@
 //! They keep no state, and change the cluster only through that socket, so curl can do the same. Commands and columns
 //! that Docker has, too, have Docker's names; the tests compare the output with recordings of Docker's. Data goes to
 //! stdout, everything else to stderr. Exit status: 0 for success, 1 for a failure, 2 for wrong usage, 3 for an agent
-//! that can't run until the user does something, 130 after ^C.
+//! that can't run until the user does something, 4 for alarms in `status`, 130 after ^C.
 
 mod address;
 mod backup;
@@ -31,6 +31,7 @@ mod lock;
 mod machine;
 mod network;
 mod node;
+mod notify;
 mod orders;
 mod output;
 mod parts;
@@ -44,11 +45,13 @@ mod recover;
 mod registry;
 mod remove;
 mod restoring;
+mod revisions;
 mod service;
 mod session;
 mod site;
 mod snapshot;
 mod stack;
+mod status;
 mod streamed;
 mod swarm;
 mod tasks;
@@ -135,9 +138,14 @@ struct Surroundings {
 }
 
 fn start(parts: &Parts, arguments: Vec<OsString>, mut surroundings: Surroundings) -> ExitCode {
-    let matches = match environment::without_empty(command()).try_get_matches_from(arguments) {
+    let matches = match environment::without_empty(command()).try_get_matches_from(&arguments) {
         Ok(matches) => matches,
-        Err(error) => return clap_answer(&error, &mut surroundings.out),
+        Err(error) => {
+            return match compose::refusal(&error, &arguments) {
+                Some(refusal) => finish(Err(refusal), surroundings.out),
+                None => clap_answer(&error, &mut surroundings.out),
+            };
+        }
     };
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,

@@ -14,6 +14,10 @@ pub(crate) struct Output {
     pub(crate) redraws: bool,
     /// Whether data goes to a terminal, and the user has not turned colours off.
     pub(crate) has_colours: bool,
+    /// Whether data counts as notes, because the data stream belongs to another program.
+    pub(crate) is_aside: bool,
+    /// Whether the user wants no progress.
+    pub(crate) is_quiet: bool,
 }
 
 impl Output {
@@ -22,6 +26,8 @@ impl Output {
         Self {
             data: Box::new(io::BufWriter::new(io::stdout())),
             notes: Box::new(io::stderr()),
+            is_aside: false,
+            is_quiet: false,
             redraws: io::stderr().is_terminal(),
             has_colours: io::stdout().is_terminal()
                 && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
@@ -35,6 +41,8 @@ impl Output {
         Self {
             data,
             notes,
+            is_aside: false,
+            is_quiet: false,
             redraws: false,
             has_colours: false,
         }
@@ -42,7 +50,20 @@ impl Output {
 
     /// Writes data, without a newline.
     pub(crate) fn data(&mut self, text: impl AsRef<[u8]>) -> Result<(), CliError> {
-        Ok(self.data.write_all(text.as_ref())?)
+        match (self.is_aside, self.is_quiet) {
+            (true, true) => Ok(()),
+            (true, false) => self.raw_note(text),
+            (false, _) => Ok(self.data.write_all(text.as_ref())?),
+        }
+    }
+
+    /// Writes a line of progress, unless the user wants none.
+    pub(crate) fn progress(&mut self, text: &str) -> Result<(), CliError> {
+        if self.is_quiet {
+            Ok(())
+        } else {
+            self.note(text)
+        }
     }
 
     /// Writes a line of data.

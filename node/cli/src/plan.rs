@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use shoal_api_types::objects::{Forecast, ForecastStep, Node, Service};
+use shoal_api_types::objects::{ChangedSettings, Forecast, ForecastStep, Node, Service};
 use shoal_client::{error::CliError, query::Target};
 
 use super::{
@@ -83,6 +83,24 @@ async fn ask_and_print(
         session
             .out
             .line(&format!("{service}.{number} would wait: {reason}"))?;
+    }
+    for changes in answer
+        .read::<ChangedSettings>()?
+        .settings
+        .chunk_by(|one, other| one.service == other.service)
+    {
+        session.out.note(&format!(
+            "Settings of {} that would change:",
+            harmless(&changes[0].service)
+        ))?;
+        for change in changes {
+            let [from, to] =
+                [&change.from, &change.to].map(|value| value.as_deref().unwrap_or("(none)"));
+            session.out.note(&format!(
+                "  {}",
+                harmless(&format!("{}: {from} -> {to}", change.setting))
+            ))?;
+        }
     }
     session.out.note(&summary(&steps, pending.len()))?;
     if is_guess {

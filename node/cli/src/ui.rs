@@ -28,11 +28,8 @@ pub(super) async fn run(session: &mut Session, args: PageArgs) -> Result<(), Cli
             .await?
         {
             Ok(answer) => {
-                return print(
-                    session,
-                    &serde_json::from_value(answer.body).unwrap_or_default(),
-                    machine,
-                );
+                let machine = answer.body["FloatingAddress"].as_str().unwrap_or(machine);
+                return print(session, &answer.read().unwrap_or_default(), machine);
             }
             Err(refusal) if refusal.status != 404 => return Err(refusal.into()),
             Err(_) => {}

@@ -22,6 +22,7 @@ use crate::{
     plan,
     question::confirm,
     remove, restoring,
+    revisions::Revisions,
     session::Session,
     snapshot,
 };
@@ -33,7 +34,7 @@ const LABEL: &str = "shoal.undo-of";
 const ASK_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
 /// The option of the commands that update or remove an app.
-#[derive(clap::Args, Clone, Copy, Debug)]
+#[derive(clap::Args, Clone, Copy, Debug, Default)]
 pub(crate) struct UndoArgs {
     /// Take no snapshot of an app with copies first; the change then can't be undone
     #[arg(long)]
@@ -50,6 +51,9 @@ struct Point {
     snapshots: Vec<MadeSnapshot>,
     /// The [`objects`] that the specs name. After `down` and `up`, they have other ids.
     objects: BTreeMap<String, String>,
+    /// The revision of the project's files.
+    #[serde(default)]
+    revision: Option<String>,
 }
 
 /// The ids of all networks, secrets and configs, by their kinds and names.
@@ -204,6 +208,7 @@ async fn record(
             .map(|one| restoring::resumed(one.spec.json()))
             .collect(),
         objects: objects(session).await?,
+        revision: Revisions::of(session, project).await?.newest(),
     };
     let specs = json!(point.services).to_string();
     point.objects.retain(|_, id| specs.contains(id.as_str()));
@@ -291,6 +296,7 @@ pub(crate) async fn run(
     session: &mut Session,
     project: &str,
     has_agreed: bool,
+    is_plan: bool,
 ) -> Result<(), CliError> {
     restoring::check_admin(session).await?;
 
@@ -322,19 +328,20 @@ pub(crate) async fn run(
     let removals = added
         .iter()
         .map(|one| plan::planned_change(Some(&one.id), None));
-    plan::check(
-        session,
-        removals
-            .chain(
-                point
-                    .services
-                    .iter()
-                    .map(|spec| plan::planned_change(id_of(spec), Some(spec))),
-            )
-            .collect(),
-    )
-    .await?;
+    let changes = Vec::from_iter(
+        removals.chain(
+            point
+                .services
+                .iter()
+                .map(|spec| plan::planned_change(id_of(spec), Some(spec))),
+        ),
+    );
     let age = harmless(&human::ago(&point.taken_at, (session.now)())).to_lowercase();
+    if is_plan {
+        session.out.note(&format!("warning: the app would get its data of {age}, and lack all later writes. The present data would be kept as a snapshot"))?;
+        return plan::show(session, changes).await;
+    }
+    plan::check(session, changes).await?;
     session
         .out
         .note(&format!("Going back to the version and the data of {age}"))?;
@@ -371,5 +378,11 @@ pub(crate) async fn run(
         .client
         .delete(Target::new("/configs").segment(&config))
         .await?;
-    session.out.note("Your files and image tags still name the newer version. Change them back before the next `up`")
+    if let Some(revision) = &point.revision {
+        Revisions::of(session, project)
+            .await?
+            .reinstate(session, revision)
+            .await?;
+    }
+    session.out.note("The files in your folder and the image tags still name the newer version. Change them back before the next `up`")
 }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::node::At;
+use super::{file_system::FileSystem, node::At};
 
 /// The maximum number of errors that a [`Report`] records. The same maximum applies to warnings. [`Report::absorb`] can
 /// exceed both.
@@ -96,6 +96,8 @@ impl std::error::Error for ComposeErrors {}
 /// Collects findings.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
+    /// Where further files come from.
+    pub(crate) system: FileSystem,
     files: Vec<String>,
     found: Vec<Diagnostic>,
     errors: usize,
@@ -104,8 +106,9 @@ pub(crate) struct Report {
 
 impl Report {
     /// A report about these files, in the order in which they are merged.
-    pub(crate) fn new(files: Vec<String>) -> Self {
+    pub(crate) fn new(system: FileSystem, files: Vec<String>) -> Self {
         Self {
+            system,
             files,
             ..Self::default()
         }
@@ -161,7 +164,7 @@ impl Report {
 
     /// An empty report about the same files.
     pub(crate) fn fresh(&self) -> Self {
-        Self::new(self.files.clone())
+        Self::new(self.system.clone(), self.files.clone())
     }
 
     /// Adds the findings of a later step. If this report has an error in a key or below it, later findings about that

@@ -116,11 +116,11 @@ impl Found<'_> {
         self.environment.check_readable(path)?;
         if path.as_os_str().is_empty()
             || report.is_full()
-            || (file.is_false("required") && !path.exists())
+            || (file.is_false("required") && !report.system.has(path))
         {
             return Ok(());
         }
-        let text = self.environment.read(path)?;
+        let text = self.environment.read_in(&report.system, path)?;
         let is_raw = file.text_of("format") == "raw";
         let parsed = match literal_variables(&text) {
             Ok(all) if is_raw || !self.dialect.is_compose() => {

@@ -9,6 +9,7 @@ use super::{
     Dialect, Environment, Options, Source,
     diagnostic::Report,
     discovery, env_files,
+    file_system::FileSystem,
     merge::{Resets, merge},
     node::{At, Node, Value},
     normal, profiles, resolve,
@@ -48,13 +49,17 @@ pub(super) struct Gathering {
 /// Merges the files, without the parts that have errors. Returns nothing if a file could not be read at all: the others
 /// may depend on it.
 pub(super) fn gather(
+    system: &FileSystem,
     files: &[Source],
     environment: &Environment,
     options: &Options,
 ) -> (Option<Gathered>, Report) {
     let mut gathering = Gathering {
         dialect: options.dialect,
-        report: Report::new(files.iter().map(|file| file.name.clone()).collect()),
+        report: Report::new(
+            system.clone(),
+            files.iter().map(|file| file.name.clone()).collect(),
+        ),
         substitution: Substitution::new(options.dialect),
         chain: Vec::new(),
         included_variables: BTreeMap::new(),
@@ -160,7 +165,7 @@ impl Gathering {
                 format!("more than {READS_MAX} files are included or extended"),
             );
         }
-        let bytes = match environment.read(file) {
+        let bytes = match environment.read_in(&self.report.system, file) {
             Ok(text) => text.into_bytes(),
             Err(why) => return self.fail(at, path, format!("cannot read {name}: {why}")),
         };
@@ -268,9 +273,14 @@ impl Gathering {
             let folder = paths("project_directory")
                 .pop()
                 .unwrap_or_else(|| first.with_file_name(""));
-            let entered = outer
-                .check_readable(&folder.join("*"))
-                .and_then(|()| outer.enter(&folder, &paths("env_file"), this.dialect));
+            let entered = outer.check_readable(&folder.join("*")).and_then(|()| {
+                outer.enter_in(
+                    &this.report.system,
+                    &folder,
+                    &paths("env_file"),
+                    this.dialect,
+                )
+            });
             let environment = entered
                 .map_err(|why| this.report.error(at, "include", why))
                 .ok()?;

@@ -15,6 +15,7 @@ pub mod discovery;
 mod dotenv;
 mod env_files;
 mod extends;
+mod file_system;
 mod gather;
 mod indentation;
 mod merge;
@@ -37,8 +38,9 @@ mod yaml;
 use std::{collections::BTreeMap, path::PathBuf};
 
 pub use diagnostic::{ComposeErrors, Diagnostic, Severity};
+pub use file_system::{FileSystem, without_dots};
 use node::Node;
-pub use source::{Environment, Source, without_dots};
+pub use source::{Environment, Source};
 
 pub use self::{
     convert::{
@@ -129,7 +131,12 @@ pub struct FileRequest {
 /// # Errors
 /// The errors in the files, sorted by position.
 pub fn read(files: &[Source], environment: &Environment) -> Result<Merged, ComposeErrors> {
-    let (gathered, report) = gather::gather(files, environment, &Options::default());
+    let (gathered, report) = gather::gather(
+        &FileSystem::default(),
+        files,
+        environment,
+        &Options::default(),
+    );
     let (gathered, warnings) = report.conclude(gathered)?;
     Ok(Merged {
         top: gathered.top,
@@ -191,6 +198,21 @@ impl Loaded {
         }
     }
 
+    /// Forgets all services but these.
+    pub fn keep_only(&mut self, names: &[String]) {
+        // Both lists are sorted by name.
+        let mut kept = self.origins.keys().map(|name| names.contains(name));
+        self.project.services.retain(|_| kept.next() == Some(true));
+        self.origins.retain(|name, _| names.contains(name));
+        if let Some(Node {
+            value: node::Value::Map(services),
+            ..
+        }) = self.top.get_mut("services")
+        {
+            services.retain(|service| names.contains(&service.key));
+        }
+    }
+
     /// The merged files as JSON.
     pub fn to_json(&self) -> serde_json::Value {
         render::json(&self.top)
@@ -203,7 +225,17 @@ pub fn load_with(
     environment: &Environment,
     options: &Options,
 ) -> Result<Loaded, ComposeErrors> {
-    let (gathered, mut report) = gather::gather(files, environment, options);
+    load_from(&FileSystem::default(), files, environment, options)
+}
+
+/// Like [`load_with`]. The files that these name come from `system`.
+pub fn load_from(
+    system: &FileSystem,
+    files: &[Source],
+    environment: &Environment,
+    options: &Options,
+) -> Result<Loaded, ComposeErrors> {
+    let (gathered, mut report) = gather::gather(system, files, environment, options);
     let loaded = gathered.map(|gathered| {
         let mut later = report.fresh();
         let loaded = convert::convert(gathered, options.dialect, &mut later);

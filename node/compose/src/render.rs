@@ -34,13 +34,13 @@ pub(crate) fn file(top: &Node) -> String {
 /// Prints a canonical file of Compose's dialect. Reading the result gives the same project.
 pub(crate) fn project(top: &Node) -> String {
     let mut out = String::new();
-    fields(&FILE, &escaped(top), 0, &mut out);
+    fields(&FILE, &for_compose(top), 0, &mut out);
     out
 }
 
 /// The same as JSON.
 pub(crate) fn json(top: &Node) -> serde_json::Value {
-    json_of(Kind::Object(&FILE), &escaped(top))
+    json_of(Kind::Object(&FILE), &for_compose(top))
 }
 
 fn json_of(kind: Kind, node: &Node) -> serde_json::Value {
@@ -65,6 +65,25 @@ fn json_of(kind: Kind, node: &Node) -> serde_json::Value {
             .map(|entry| (&entry.key, json_of(below(&entry.key), &entry.value)))
             .collect(),
     }
+}
+
+/// A copy that Docker Compose accepts. It wants a condition for each dependency.
+fn for_compose(top: &Node) -> Node {
+    let mut top = escaped(top);
+    for service in top.entries_mut("services") {
+        for Entry { value: needed, .. } in service.value.entries_mut("depends_on") {
+            if needed.value == Value::Null {
+                *needed = Node::map(needed.at);
+            }
+            if needed.get("condition").is_none() {
+                needed.set(
+                    "condition",
+                    Node::new(Value::Text("service_started".to_owned()), needed.at),
+                );
+            }
+        }
+    }
+    top
 }
 
 /// A copy in which each dollar sign is doubled.
@@ -141,8 +160,11 @@ fn value(kind: Kind, node: &Node, depth: usize, out: &mut String) {
         Value::Map(entries) if entries.is_empty() => out.push_str(" {}\n"),
         Value::List(items) if items.is_empty() => out.push_str(" []\n"),
         Value::Map(_) => {
-            out.push('\n');
-            map(kind, node, depth, out);
+            let mut block = String::new();
+            map(kind, node, depth, &mut block);
+            // All its entries may be defaults.
+            out.push_str(if block.is_empty() { " {}\n" } else { "\n" });
+            out.push_str(&block);
         }
         Value::List(items) => {
             out.push('\n');

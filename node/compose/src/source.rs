@@ -5,18 +5,18 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Read},
+    fs, io,
     path::{Path, PathBuf},
 };
 
-use super::{Dialect, dotenv};
+pub(crate) use super::file_system::FILE_BYTES_MAX;
+use super::{
+    Dialect, dotenv,
+    file_system::{FileSystem, limited, without_dots},
+};
 
 /// If this variable is set, the files come from somebody else, and may name no other file of this machine.
 pub const CONFINED: &str = "SHOAL_COMPOSE_CONFINED";
-
-/// The maximum size of a Compose file or a file of variables, in bytes.
-pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The maximum size of the variables of all files, in bytes.
 const VARIABLES_BYTES_MAX: usize = 16 << 20;
@@ -92,12 +92,24 @@ impl Environment {
         files: &[PathBuf],
         dialect: Dialect,
     ) -> Result<Self, String> {
-        let usual = Some(folder.join(".env"))
-            .filter(|path| files.is_empty() && !path.is_dir() && path.try_exists().unwrap_or(true));
+        self.enter_in(&FileSystem::default(), folder, files, dialect)
+    }
+
+    /// Like [`Self::enter`], with the files of `system`.
+    pub fn enter_in(
+        &self,
+        system: &FileSystem,
+        folder: &Path,
+        files: &[PathBuf],
+        dialect: Dialect,
+    ) -> Result<Self, String> {
+        let usual = Some(folder.join(".env")).filter(|path| files.is_empty() && system.has(path));
         let mut variables = BTreeMap::new();
         for path in files.iter().chain(&usual) {
             let name = path.display();
-            let text = text_of(path).map_err(|why| format!("can't read {name}: {why}"))?;
+            let text = system
+                .read(path)
+                .map_err(|why| format!("can't read {name}: {why}"))?;
             let added = dotenv::parse(&text, &[&self.variables], dialect, &mut variables);
             added.map_err(|fault| format!("{name}:{}: {}", fault.line, fault.message))?;
             if bytes_of(&variables) > VARIABLES_BYTES_MAX {
@@ -126,8 +138,12 @@ impl Environment {
 
     /// Reads a file that a Compose file names. The error lacks the path.
     pub fn read(&self, path: &Path) -> Result<String, String> {
+        self.read_in(&FileSystem::default(), path)
+    }
+
+    pub(crate) fn read_in(&self, system: &FileSystem, path: &Path) -> Result<String, String> {
         self.check_readable(path)?;
-        text_of(path)
+        system.read(path)
     }
 
     /// Makes a path from a Compose file absolute, and removes `.` and `..` without looking at symbolic links.
@@ -177,52 +193,4 @@ pub(crate) fn literal_variables(text: &str) -> Result<Vec<(String, Option<String
         out.push((name.to_owned(), value));
     }
     Ok(out)
-}
-
-fn text_of(path: &Path) -> Result<String, String> {
-    if path == Path::new("/dev/null") {
-        return Ok(String::new());
-    }
-    let is_file = fs::metadata(path)
-        .map_err(|error| reason(&error))?
-        .is_file();
-    if !is_file {
-        return Err("it is not a file".to_owned());
-    }
-    let file = fs::File::open(path).map_err(|error| reason(&error))?;
-    let bytes = limited(file).map_err(|error| reason(&error))?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("it is larger than {FILE_BYTES_MAX} bytes"));
-    }
-    String::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())
-}
-
-fn limited(input: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    input.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
-}
-
-fn reason(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::NotFound => "there is no such file".to_owned(),
-        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
-        _ => error.to_string(),
-    }
-}
-
-/// Removes `.` and `..` from an absolute path, without looking at symbolic links.
-#[must_use]
-pub fn without_dots(path: &Path) -> PathBuf {
-    let mut out = PathBuf::new();
-    for part in path.components() {
-        match part {
-            std::path::Component::CurDir => {}
-            std::path::Component::ParentDir => {
-                out.pop();
-            }
-            _ => out.push(part),
-        }
-    }
-    out
 }

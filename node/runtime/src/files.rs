@@ -4,6 +4,7 @@
 //! closed to other users, and is removed when the task has ended. The files are mounted into a container at the paths
 //! in its spec. A plain process finds the two folders in `SHOAL_SECRETS_DIR` and `SHOAL_CONFIGS_DIR`.
 
+mod edits;
 mod programs;
 
 use std::{
@@ -22,7 +23,6 @@ use shoal_scheduler::{
 use zeroize::Zeroizing;
 
 use super::private_folder;
-
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::FileRoom;
 

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 use shoal_api_types::jobs::{DataJob, Job};
-use shoal_scheduler::volume::CopyFailure;
+use shoal_scheduler::{view::NodeStatus, volume::CopyFailure};
 
 use super::{
-    Shared, backups, disks, files, pinning, snapshots,
+    Shared, backups, disks, files, pinning, returning, snapshots,
     snapshots::{keeping, repairing, restic::Restic, restoring},
 };
 
@@ -32,7 +32,18 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
             volumes,
         } => json!(restoring::fetch(shared, &repository, &snapshot, &volumes).await?),
         Job::Place { slot, id, volumes } => {
-            json!(restoring::place(shared, &slot, (&id, None), &volumes).await?)
+            let replaced = restoring::place(shared, &slot, (&id, None), &volumes).await?;
+            // While a machine is down, the user has no choice.
+            let is_chosen = shared
+                .view
+                .borrow()
+                .nodes
+                .values()
+                .all(|node| node.has_left || node.status == NodeStatus::Ready);
+            for one in &volumes {
+                returning::note_arrival(shared, &one.volume.name, is_chosen).await;
+            }
+            json!(replaced)
         }
         Job::RemoveVolume { volume } => match shared.engine.remove_volume(&volume).await {
             Err(refusal) if refusal.status != 404 => return Err(shared.engine_failure(refusal)),
@@ -83,6 +94,18 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
         DataJob::CreateSnapshots { services, purpose } => {
             json!(crate::requested_snapshots::create(shared, &services, purpose).await?)
         }
+        DataJob::IsInFolder { anchor } => {
+            let found = shared
+                .engine
+                .volume(&anchor)
+                .await
+                .map_err(|refusal| shared.engine_failure(refusal))?;
+            json!(found.is_none_or(|found| files::is_empty(&found.data).unwrap_or(false)))
+        }
+        DataJob::IsChosenHome { volume } => {
+            json!(returning::is_chosen(&shared.existing(&volume).await?.data))
+        }
+        DataJob::AwaitEdit { secret } => json!(crate::edits::arrival(shared, &secret).await),
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

@@ -14,6 +14,7 @@ mod care;
 mod carrier;
 mod disks;
 mod doing_jobs;
+mod edits;
 mod files;
 pub mod images;
 mod locating;
@@ -22,6 +23,7 @@ mod receiving;
 mod repository;
 mod requested_snapshots;
 mod reservation;
+mod returning;
 mod rsync;
 mod schedule;
 mod sending;
@@ -43,6 +45,7 @@ use std::{
 };
 
 pub use carrier::dispatch;
+pub use edits::EditedFiles;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
     jobs::DataJob,
@@ -54,7 +57,7 @@ use shoal_scheduler::{
     order::Order,
     peer::{Input, Ticket, VolumeCopy},
     recovery::{DataOverview, Finding},
-    view::ClusterView,
+    view::{ClusterView, FileView},
     volume::{CopyFailure, CopyNews, MovedVolume, SnapshotJob, SnapshotWork},
 };
 pub use survey::{Estimate, FoundVolume};
@@ -63,6 +66,7 @@ use tokio::{
     sync::{Semaphore, mpsc, watch},
 };
 use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
 
 use self::{sending::Copied, serving::Turns, wire::Request};
 use crate::{calls::Calls, images::ImageServer, vault::Vault};
@@ -140,6 +144,9 @@ struct Shared {
     volumes_folder: Mutex<Option<PathBuf>>,
     /// The volumes that a copy could not read, each with the file that has failed.
     bad_files: Mutex<BTreeMap<String, PathBuf>>,
+    watched_mounts: tokio::sync::Mutex<Vec<edits::publishing::Watched>>,
+    /// The ids of the edits that this node's tasks have.
+    applied_edits: watch::Sender<BTreeSet<String>>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -160,6 +167,8 @@ impl Storage {
             meetings: Default::default(),
             volumes_folder: Mutex::new(locating::noted_folder(&settings.data_dir)),
             bad_files: Mutex::default(),
+            watched_mounts: edits::publishing::load(&settings.data_dir).into(),
+            applied_edits: Default::default(),
             engine: settings.engine,
             calls: settings.calls,
             view: settings.view,
@@ -203,11 +212,13 @@ impl Storage {
             .report
             .send_replace(data.reports.get(&shared.me()).cloned().unwrap_or_default());
         self.set_data(data);
-        let report = shared.report.subscribe();
+        let (report, storage) = (shared.report.subscribe(), self.clone());
         let work = async move {
             tokio::join!(
                 backups::scheduled::run(&shared),
                 upkeep::run(&shared),
+                edits::publishing::run(&storage),
+                returning::run(&storage),
                 watching::run(&shared),
                 zones::create_keys(&shared)
             )
@@ -216,6 +227,11 @@ impl Storage {
             .threads
             .spawn(self.0.stop.clone().run_until_cancelled_owned(work));
         report
+    }
+
+    /// The value of a secret, from any manager that can open it.
+    pub async fn open_secret(&self, secret: &FileView) -> Result<Zeroizing<Vec<u8>>, CopyFailure> {
+        backups::secrets::open_anywhere(&self.0, secret).await
     }
 
     /// Takes what the cluster reports about its data.

@@ -223,6 +223,7 @@ impl Receiver<'_> {
                 files::flush(&real.data)
             });
             placed.await.map_err(failure)?;
+            crate::returning::note_arrival(shared, name, true).await;
         }
         Ok(())
     }

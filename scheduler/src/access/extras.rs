@@ -29,6 +29,7 @@ pub(super) fn check(grant: &Grant, spec: &ServiceSpec) -> Result<(), String> {
         runs_unhealthy: _,
         bundles: _,
         optional_mounts: _,
+        is_one_off: _,
     }) = serde_json::from_str(label)
     else {
         return grant.check_admin("use unknown settings of a container");

@@ -53,6 +53,9 @@ pub struct Extras {
     pub post_start: Vec<Hook>,
     /// Commands that run in the container before it is stopped.
     pub pre_stop: Vec<Hook>,
+    /// Whether the node only creates the container, and a client starts it. So the client misses none of its output, and the
+    /// command never runs a second time.
+    pub is_one_off: bool,
 }
 
 /// A namespace of the kernel that two containers can share.

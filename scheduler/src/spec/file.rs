@@ -104,6 +104,13 @@ impl FileSpec {
     }
 }
 
+impl FileSpec {
+    /// The label of a secret that all managers can open, although no service uses it.
+    pub const MANAGERS_LABEL: &'static str = "shoal.for-managers";
+    /// The label of a secret with newer files than the one whose id it names. The same nodes can open both.
+    pub const EDIT_LABEL: &'static str = "shoal.edit-of";
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

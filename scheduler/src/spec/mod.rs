@@ -6,6 +6,7 @@
 
 mod allow;
 mod cluster;
+mod compose;
 mod constraint;
 mod container;
 mod cut_off;

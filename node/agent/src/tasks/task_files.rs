@@ -1,6 +1,8 @@
 //! Prepares the secrets and configs of a task that starts: decrypts them, fills in templates, and puts them where the
 //! task's runtime finds them.
 
+use std::sync::{Mutex, PoisonError};
+
 use shoal_host::architecture;
 use shoal_runtime::{
     Assignment,
@@ -8,37 +10,68 @@ use shoal_runtime::{
     template::Template,
 };
 use shoal_scheduler::{file::TaskFile, peer::Adopted};
-use shoal_storage::vault::Vault;
+use shoal_storage::{EditedFiles, vault::Vault};
 
 /// Decrypts secrets, and knows where to put them.
 pub(crate) struct TaskFiles {
     pub(crate) vault: Vault,
     pub(crate) folder: TaskFilesFolder,
+    edited: Mutex<EditedFiles>,
 }
 
 impl TaskFiles {
     /// Takes over the folder from earlier runs of the agent: removes the files of all tasks that are not in `running`.
     pub(crate) fn adopt(running: &[Adopted], vault: Vault, folder: TaskFilesFolder) -> Self {
         folder.keep_only(&running.iter().map(|task| task.report.id).collect());
-        Self { vault, folder }
+        Self {
+            vault,
+            folder,
+            edited: Mutex::default(),
+        }
+    }
+
+    /// Gives these files to the tasks that run, and to those that start later.
+    pub(crate) fn edit(&self, edited: EditedFiles) {
+        let mut known = self.edited.lock().unwrap_or_else(PoisonError::into_inner);
+        for (secret, bundle) in edited
+            .iter()
+            .filter(|(secret, bundle)| known.get(secret) != Some(bundle))
+        {
+            self.folder.edit(*secret, bundle);
+        }
+        *known = edited;
     }
 
     /// Puts the files of a task in their places.
     pub(crate) fn place(&self, launch: &Assignment, files: Vec<TaskFile>) -> PlacedFiles {
+        let (edited, bundles) = (
+            self.edited.lock().unwrap_or_else(PoisonError::into_inner),
+            launch.spec.extras().bundles,
+        );
         let opened: Result<Vec<OpenFile>, String> =
-            files.iter().map(|file| self.open(file)).collect();
-        let filled_in = opened.and_then(|opened| fill_in(launch, &files, opened));
-        match filled_in {
-            Ok(files) => self
-                .folder
-                .place(launch.task, files)
-                .unpacked(&launch.spec.extras().bundles),
+            files.iter().map(|file| self.open(file, &edited)).collect();
+        let placed = match opened.and_then(|opened| fill_in(launch, &files, opened)) {
+            Ok(files) => self.folder.place(launch.task, files).unpacked(&bundles),
             Err(trouble) => PlacedFiles::none(trouble),
+        };
+        for (placed, file) in placed
+            .files
+            .iter()
+            .zip(&files)
+            .filter(|(placed, _)| bundles.contains(&placed.target))
+        {
+            if let Err(error) = placed.note_origin(file.id) {
+                tracing::warn!(task = %launch.task, %error, "edits of a mount won't reach a task");
+            }
         }
+        placed
     }
 
-    fn open(&self, file: &TaskFile) -> Result<OpenFile, String> {
-        let value = self.vault.open(file).map_err(|error| error.to_string())?;
+    fn open(&self, file: &TaskFile, edited: &EditedFiles) -> Result<OpenFile, String> {
+        let value = match edited.get(&file.id) {
+            Some(newer) => newer.clone(),
+            None => self.vault.open(file).map_err(|error| error.to_string())?,
+        };
         Ok(OpenFile {
             kind: file.kind,
             name: file.name.clone(),

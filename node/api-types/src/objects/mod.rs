@@ -31,12 +31,13 @@ mod placement;
 mod service;
 mod site;
 pub mod spec;
+mod status;
 mod task;
 mod volume;
 
 pub use self::{
     cluster::*, engine::*, monitoring::*, node::*, placement::*, service::*, site::*, spec::Spec,
-    task::*, volume::*,
+    status::*, task::*, volume::*,
 };
 
 pub type Labels = BTreeMap<String, String>;

@@ -8,6 +8,7 @@ use shoal_api_types::signing::{Login, SignatureRequest};
 use shoal_scheduler::{
     access::{Grant, GrantId, Renaming},
     order::{Drafted, Order},
+    sites::SiteSecret,
     spec::{
         NetworkSpec,
         namespace::{self, MAIN_NETWORK},
@@ -28,12 +29,27 @@ pub struct Person {
     pub(crate) signer: Option<Signer>,
     /// Whether the handler works with short names.
     pub(crate) is_renamed: bool,
+    pub(crate) whole_view: tokio::sync::watch::Receiver<Arc<ClusterView>>,
 }
 
 impl Person {
     /// The namespace, if the handler works with short names.
     pub(crate) fn namespace(&self) -> Option<&str> {
         self.grant.namespace().filter(|_| self.is_renamed)
+    }
+
+    /// Adds the certificates that machines have made to the view of a namespace. They belong to none.
+    pub(crate) fn add_certificates(&self, view: &mut Arc<ClusterView>) {
+        let whole = self.whole_view.borrow().clone();
+        for secret in whole
+            .secrets
+            .values()
+            .filter(|one| self.is_renamed && SiteSecret::of(&one.spec.labels).is_some())
+        {
+            Arc::make_mut(view)
+                .secrets
+                .insert(secret.id, secret.clone());
+        }
     }
 
     /// The order for the agent: in this person's name, and with full names.

@@ -40,6 +40,14 @@ pub(crate) async fn route(
     if request.headers().contains_key(HERE) {
         return next.run(request).await;
     }
+    // The command or the signal may make a program read a config that the user has just edited.
+    if let Some(storage) = handle.volumes.storage()
+        && ["/exec", "/kill", "/restart"]
+            .iter()
+            .any(|end| request.uri().path().ends_with(end))
+    {
+        storage.flush_edits().await;
+    }
     let (node, uri) = match place(&handle, request.uri().clone()).await {
         Ok(Some(place)) => place,
         Ok(None) => return next.run(request).await,
@@ -57,6 +65,7 @@ pub(crate) async fn route(
 async fn place(handle: &AgentHandle, uri: Uri) -> Result<Option<(NodeId, Uri)>, ApiError> {
     let parts: Vec<&str> = uri.path().splitn(4, '/').collect();
     let found = match parts[..] {
+        ["", "containers", "create" | "json" | "prune"] => None,
         ["", "containers", name, ..] => container_search::find(handle, name).await?,
         ["", "exec", id, ..] if id.len() == 96 && is_hexadecimal(id) => {
             let node = u128::from_str_radix(&id[..32], 16).unwrap_or_default();
@@ -78,7 +87,7 @@ async fn place(handle: &AgentHandle, uri: Uri) -> Result<Option<(NodeId, Uri)>, 
     )))
 }
 
-async fn forward(
+pub(super) async fn forward(
     handle: &AgentHandle,
     node: NodeId,
     mut request: Request,
@@ -144,6 +153,27 @@ async fn forward(
             .filter(|id| id.len() == 64 && is_hexadecimal(id));
         let id = hex::encode(node.as_bytes()) + id.ok_or(ApiError::Unavailable(broken))?;
         return Ok((StatusCode::CREATED, body::json(&json!({ "Id": id }))?).into_response());
+    }
+    if answer.status().is_success() && path == "/containers/create" {
+        // Clients go on with this id, so a worker must not name the container of another machine.
+        let created = container_search::json_of(answer).await.unwrap_or_default();
+        let id = created["Id"]
+            .as_str()
+            .filter(|id| id.len() == 64 && is_hexadecimal(id))
+            .unwrap_or("?");
+        if container_search::find(handle, id)
+            .await?
+            .is_none_or(|(found, _)| found != node)
+        {
+            return Err(ApiError::Unavailable(format!(
+                "can't find the new container on {name}: type the command there"
+            )));
+        }
+        return Ok((
+            StatusCode::CREATED,
+            body::json(&json!({"Id": id, "Warnings": []}))?,
+        )
+            .into_response());
     }
     if let ["", "containers", id, "json"] = path.split('/').collect::<Vec<_>>()[..]
         && answer.status().is_success()

@@ -16,10 +16,10 @@ use serde_json::{Map, Value, json};
 use shoal_api_types::field_case::correct_only;
 use shoal_host::resolvers;
 use shoal_net::directory::LocalNetwork;
-use shoal_scheduler::view::NetworkView;
+use shoal_scheduler::{task::ServiceId, view::NetworkView};
 use tokio::time::timeout;
 
-use super::{engine_proxy, engine_proxy::Head};
+use super::{anywhere, container_search::HERE, engine_proxy, engine_proxy::Head, neighbours};
 use crate::{
     backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{body::RawText, error::ApiError, query::Id},
@@ -31,16 +31,30 @@ const OPEN_TIME_MAX: Duration = Duration::from_secs(3);
 /// `POST /containers/create`
 pub(crate) async fn create(
     State(handle): State<AgentHandle>,
+    headers: axum::http::HeaderMap,
     head: Head,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
-    let text = match serde_json::from_str(&text) {
-        Ok(mut wanted) => match use_local_networks(&handle, &mut wanted).await? {
-            true => wanted.to_string(),
-            false => text,
-        },
-        // Invalid JSON: the engine refuses it with its own message.
-        Err(_) => text,
+    // Invalid JSON: the engine refuses it with its own message.
+    let mut wanted: Value = serde_json::from_str(&text).unwrap_or_default();
+    let (me, mut node) = (handle.view.borrow().this_node, None);
+    if !headers.contains_key(HERE) {
+        node = neighbours::resolve(&handle, &mut wanted).await?;
+    } else if let Some(image) = wanted["Image"].as_str() {
+        // The client would pull the image on its own machine.
+        handle
+            .engine
+            .fetch_image(ServiceId(0), image)
+            .await
+            .map_err(ApiError::Engine)?;
+    }
+    if let Some(node) = node.filter(|node| *node != me) {
+        return anywhere::forward(&handle, node, head.with(wanted.to_string())).await;
+    }
+    let text = if use_local_networks(&handle, &mut wanted).await? || node.is_some() {
+        wanted.to_string()
+    } else {
+        text
     };
     engine_proxy::forward(&handle, head.with(text)).await
 }

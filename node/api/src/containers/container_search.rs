@@ -1,7 +1,8 @@
 //! Finds the machine that has a container.
 //!
 //! A container of a task is found by its id, the first four or more digits of that, its name, or the name of its slot, such
-//! as `web.2`. Any other container of another machine is found only by twelve or more digits of its id. Otherwise
+//! as `web.2`. That of a project is also found by the name that Docker Compose would give it.
+//! Any other container of another machine is found only by twelve or more digits of its id. Otherwise
 //! `docker rm web` could hit a container that merely has the same name. The id of a task finds no container, because
 //! `docker inspect` would then no longer show the task.
 
@@ -62,6 +63,14 @@ pub(crate) async fn find(
         .iter()
         .map(|task| (task.report.container.clone(), task.node))
         .collect();
+    // An ended task keeps Compose's name on this engine if its successor runs elsewhere.
+    let is_named_task = |here: &Value| {
+        here["Config"]["Labels"]["com.docker.swarm.task.id"].is_string()
+            && here["Name"] == format!("/{wanted}")
+    };
+    let here = here.filter(|here| {
+        !is_named_task(here) || found.is_empty() || found.iter().any(|(id, _)| id.is_empty())
+    });
     match here.as_ref().and_then(|here| here["Id"].as_str()) {
         Some(id) if id == wanted || !id.starts_with(wanted) => return Ok(None),
         Some(id) => drop(found.insert((id.to_owned(), view.this_node))),
@@ -85,6 +94,13 @@ pub(crate) async fn find(
     }
 }
 
+pub(crate) fn compose_name(view: &ClusterView, task: &TaskView) -> Option<String> {
+    view.services
+        .get(&task.report.service)?
+        .spec
+        .container_name(task.report.slot.number())
+}
+
 /// The tasks that a name or id may mean.
 pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskView> {
     // A worker could report tasks of any service.
@@ -93,6 +109,32 @@ pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskV
             .get(&task.node)
             .is_some_and(|node| !node.is_demoted || node.may_use(task.report.service))
     });
+    let rank = |task: &&TaskView| {
+        (
+            task.node_is_alive,
+            !task.report.container.is_empty(),
+            !task.report.state.is_terminal(),
+            task.report.slot == Slot::Node(view.this_node),
+            task.report.created_at,
+        )
+    };
+    // A name must not capture the requests for another container's id.
+    let may_be_name = wanted.len() < OTHER_PREFIX_MIN || !is_hexadecimal(wanted);
+    let mut of_compose = Vec::from_iter(
+        tasks
+            .clone()
+            .filter(|task| may_be_name && compose_name(view, task).as_deref() == Some(wanted)),
+    );
+    if !of_compose.is_empty() {
+        of_compose.sort_by_key(rank);
+        return BTreeMap::from_iter(
+            of_compose
+                .into_iter()
+                .map(|task| (task.report.service, task)),
+        )
+        .into_values()
+        .collect();
+    }
     if is_hexadecimal(wanted) {
         return tasks
             .filter(|task| {
@@ -124,14 +166,6 @@ pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskV
                     .is_some_and(|node| node.hostname == name)
         };
         *rest == slot || *rest == format!("{slot}.{}", report.id) || is_on(rest)
-    };
-    let rank = |task: &&TaskView| {
-        (
-            task.node_is_alive,
-            !task.report.container.is_empty(),
-            !task.report.state.is_terminal(),
-            task.report.created_at,
-        )
     };
     tasks
         .filter(is_meant)

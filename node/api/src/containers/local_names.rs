@@ -11,8 +11,9 @@ use axum::{
 };
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
+use shoal_scheduler::view::ClusterView;
 
-use super::engine_proxy;
+use super::{container_search::compose_name, engine_proxy};
 use crate::{
     backend::handle::AgentHandle,
     http::{error::ApiError, query::Parameters},
@@ -24,6 +25,57 @@ const BYTES_MAX: usize = 16 << 20;
 /// The names and ids of shared networks, on this engine and in the cluster.
 #[derive(Default)]
 pub(crate) struct LocalNames(Vec<NetworkNames>);
+
+/// The URI for a list of containers, in which a filter for the names of tasks also finds those that have Compose's names.
+fn with_compose_names(view: &ClusterView, uri: &Uri) -> Option<Uri> {
+    let mut query: std::collections::BTreeMap<_, _> =
+        form_urlencoded::parse(uri.query()?.as_bytes())
+            .into_owned()
+            .collect();
+    let mut filters: Value = serde_json::from_str(query.get("filters")?).ok()?;
+    let wanted: Vec<String> = match filters.get("name")? {
+        Value::Object(names) => names.keys().cloned().collect(),
+        names => serde_json::from_value(names.clone()).ok()?,
+    };
+    for task in view
+        .tasks
+        .values()
+        .filter(|task| task.node == view.this_node)
+    {
+        let own = format!(
+            "/{}.{}.{}",
+            task.report.service_name, task.report.slot, task.report.id
+        );
+        let is_wanted = wanted
+            .iter()
+            .map(|name| {
+                name.replace("\\.", ".")
+                    .replace("^/", "/")
+                    .replace('^', "/")
+            })
+            .any(|name| own.contains(&name));
+        match (
+            compose_name(view, task)
+                .filter(|_| is_wanted)
+                .map(|name| format!("^/?{name}$")),
+            &mut filters["name"],
+        ) {
+            (Some(pattern), Value::Object(names)) => drop(names.insert(pattern, true.into())),
+            (Some(pattern), Value::Array(names)) => names.push(pattern.into()),
+            _ => {}
+        }
+    }
+    query.insert("filters".to_owned(), filters.to_string());
+    format!(
+        "{}?{}",
+        uri.path(),
+        form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(query)
+            .finish()
+    )
+    .parse()
+    .ok()
+}
 
 /// A shared network's names and ids.
 struct NetworkNames {
@@ -111,6 +163,9 @@ pub(crate) async fn list(
 ) -> Result<Response, ApiError> {
     let names = LocalNames::of(&handle);
     if let Some(uri) = names.with_local_filter(request.uri(), &parameters) {
+        *request.uri_mut() = uri;
+    }
+    if let Some(uri) = with_compose_names(&handle.view.borrow(), request.uri()) {
         *request.uri_mut() = uri;
     }
     let answer = engine_proxy::forward(&handle, request).await?;

@@ -6,6 +6,7 @@ pub(crate) mod container_networks;
 pub(crate) mod container_search;
 pub(crate) mod engine_proxy;
 pub(crate) mod local_names;
+mod neighbours;
 pub(crate) mod output_frames;
 pub(crate) mod passes;
 pub(crate) mod pruning;

@@ -60,10 +60,10 @@ impl DataAlarms {
                         "{slot} was restored on {node} from a snapshot of {at}, and lacks what was written after that"
                     ),
                 };
-                alarms.insert(
-                    Subject::Restore(slot.clone(), restore.restored_at.as_secs()),
-                    text,
-                );
+                // The data may have moved on since.
+                let subject = Subject::Restore(slot.clone(), restore.restored_at.as_secs());
+                let text = before.get(&subject).cloned().unwrap_or(text);
+                alarms.insert(subject, text);
             }
             let is_silent = view
                 .nodes

@@ -9,7 +9,11 @@ use std::{
 };
 
 use shoal_membership::NodeId;
-use shoal_scheduler::view::{ClusterView, NodeStatus};
+use shoal_scheduler::{
+    spec::ServiceSpec,
+    task::FileId,
+    view::{ClusterView, NodeStatus, NodeView},
+};
 use tokio::time::Instant;
 
 use super::{
@@ -27,6 +31,8 @@ const LINES_MAX: usize = 8;
 /// What a recipient knows.
 #[derive(Default)]
 pub(super) struct Deliveries {
+    /// The secret with the address. The nodes that can open it have this recipient, too.
+    pub(super) secret: Option<FileId>,
     /// The alarms whose beginning was sent, but not their end. Each has the id of its sender, and its text.
     pub(super) open: BTreeMap<Subject, (String, String)>,
     /// Since when an alarm differs from what the recipient knows.
@@ -88,7 +94,15 @@ impl Deliveries {
                 continue;
             }
             let (earlier, old) = self.open.get(&subject).cloned().unwrap_or_default();
-            let sender = sender(view, digest, earlier.parse().ok(), subject.dead_node());
+            let secret = self.secret.and_then(|id| view.secrets.get(&id));
+            let has_address = |node: &NodeView| {
+                node.facts.notifies.contains(&digest)
+                    || secret.is_some_and(|one| {
+                        one.readers.contains(&node.id)
+                            && !node.facts.lacks_level(ServiceSpec::RECOVERY_LEVEL)
+                    })
+            };
+            let sender = sender(view, has_address, earlier.parse().ok(), subject.dead_node());
             let text = alarms
                 .get(&subject)
                 .cloned()
@@ -113,14 +127,13 @@ impl Deliveries {
 /// The node that sends a message. Workers send only if no manager can, because a worker could stay silent on purpose.
 fn sender(
     view: &ClusterView,
-    digest: u32,
+    has_address: impl Fn(&NodeView) -> bool,
     preferred: Option<NodeId>,
     except: Option<NodeId>,
 ) -> NodeId {
     let nodes = view.nodes.values().filter(|node| Some(node.id) != except);
     let able = nodes.filter(|node| {
-        node.id == view.this_node
-            || (node.status == NodeStatus::Ready && node.facts.notifies.contains(&digest))
+        node.id == view.this_node || (node.status == NodeStatus::Ready && has_address(node))
     });
     able.min_by_key(|node| (Some(node.id) != preferred, node.is_demoted, node.id))
         .map_or(view.this_node, |node| node.id)

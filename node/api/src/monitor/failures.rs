@@ -43,7 +43,11 @@ pub fn all(view: &ClusterView, now: Duration) -> BTreeMap<(ServiceId, Slot), Fai
             .push(task);
     }
     let failures = slots.into_iter().filter_map(|((service, slot, _), tasks)| {
-        let known = view.services.get(&service)?;
+        // The status of a single command is a matter for whoever has typed it.
+        let known = view
+            .services
+            .get(&service)
+            .filter(|one| !one.spec.is_one_off())?;
         let exists = !matches!(slot, Slot::Number(number) if number > known.spec.mode.slots());
         Some((
             (service, slot),

@@ -2,6 +2,7 @@
 
 use hyper::{Request, header::CONTENT_TYPE};
 use serde_json::json;
+use shoal_host::http_client;
 use shoal_options::recipient::Form;
 pub(crate) use shoal_options::recipient::Recipient;
 
@@ -24,16 +25,42 @@ pub(super) fn request(
     sender: &str,
     news: &[News],
 ) -> hyper::http::Result<Request<String>> {
-    let lines: Vec<String> = news
+    let events = Vec::from_iter(
+        news.iter()
+            .map(|one| (one.subject.kind(one.is_bad), one.text.as_str())),
+    );
+    request_with(
+        recipient,
+        sender,
+        &events,
+        news.iter().any(|one| one.is_bad),
+    )
+}
+
+pub(crate) async fn deliver(request: Request<String>) -> Result<(), http_client::BoxError> {
+    match http_client::send(request).await?.status() {
+        status if status.is_success() => Ok(()),
+        status => Err(format!("it answered {status}").into()),
+    }
+}
+
+/// `events`: the kind and the text of each line.
+pub(crate) fn request_with(
+    recipient: &Recipient,
+    sender: &str,
+    events: &[(&str, &str)],
+    is_bad: bool,
+) -> hyper::http::Result<Request<String>> {
+    let lines: Vec<String> = events
         .iter()
-        .map(|one| one.text.chars().take(LINE_MAX).collect())
+        .map(|(_, text)| text.chars().take(LINE_MAX).collect())
         .collect();
     let text = lines.join("\n");
     let signed = format!("{text}\n(Shoal on {sender})");
     let request = Request::post(recipient.uri());
     let body = match recipient.form() {
         Form::Ntfy => {
-            let tag = if news.iter().any(|one| one.is_bad) {
+            let tag = if is_bad {
                 "warning"
             } else {
                 "white_check_mark"
@@ -49,9 +76,9 @@ pub(super) fn request(
         }
         Form::Discord => json!({"content": signed, "allowed_mentions": {"parse": []}}),
         Form::Webhook => {
-            let events = news
+            let events = events
                 .iter()
-                .map(|one| json!({"kind": one.subject.kind(one.is_bad), "text": one.text}));
+                .map(|(kind, text)| json!({"kind": kind, "text": text}));
             json!({"text": text, "sender": sender, "events": Vec::from_iter(events)})
         }
     };

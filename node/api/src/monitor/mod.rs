@@ -11,7 +11,7 @@ mod deliveries;
 mod disks;
 pub mod failures;
 mod machine;
-mod message;
+pub(crate) mod message;
 mod notifier;
 mod patience;
 mod recorder;
@@ -20,8 +20,7 @@ mod task_usage;
 pub mod timeline;
 pub mod usage;
 
-use std::collections::BTreeMap;
-use std::{path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use shoal_api_types::protection::DataState;
 use shoal_net::Endpoint;

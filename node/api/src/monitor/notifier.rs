@@ -4,13 +4,18 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use shoal_host::{http_client, replace::replace};
 use shoal_options::recipient::Recipient;
-use shoal_scheduler::view::{ClusterView, NodeStatus};
+use shoal_scheduler::{
+    task::FileId,
+    view::{ClusterView, NodeStatus},
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
-use super::{deliveries::Deliveries, failures::node_name, message::News, recorder::Observations};
+use super::{
+    deliveries::Deliveries, failures::node_name, message, message::News, recorder::Observations,
+};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The pause after a failed delivery doubles up to this.
@@ -28,7 +33,12 @@ pub struct Notifier {
 
 impl Notifier {
     /// Runs until the agent stops.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        self.run_among(None).await;
+    }
+
+    /// `secret`: the one with the address, if it is the cluster's.
+    pub(crate) async fn run_among(mut self, secret: Option<FileId>) {
         let digest = self.recipient.digest();
         let file = self.data_dir.join(format!("notified-{digest:08x}.json"));
         let stored: Vec<_> =
@@ -36,6 +46,7 @@ impl Notifier {
                 .unwrap_or_default();
         let mut deliveries = Deliveries::default();
         deliveries.open.extend(stored);
+        deliveries.secret = secret;
         let (mut pause, mut has_waited) = (LOOK_EVERY, false);
         while deliveries.is_busy() || self.observations.changed().await.is_ok() {
             let (view, alarms) = (
@@ -107,15 +118,12 @@ impl Notifier {
         if news.is_empty() {
             return Ok(());
         }
-        let answer = http_client::send(super::message::request(
+        message::deliver(message::request(
             &self.recipient,
             &node_name(view, view.this_node),
             news,
         )?)
         .await?;
-        if !answer.status().is_success() {
-            return Err(format!("it answered {}", answer.status()).into());
-        }
         tracing::info!(to = ?self.recipient, text = %news[0].text, "sent a notification");
         Ok(())
     }

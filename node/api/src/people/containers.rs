@@ -107,8 +107,10 @@ pub(super) async fn confine(
             "arguments for ps need the permit engine".to_owned(),
         ));
     }
+    // The parameters of a start can name any folder of the machine as a checkpoint.
     let query = uri
         .query()
+        .filter(|_| action != "start")
         .map(|query| format!("?{query}"))
         .unwrap_or_default();
     *request.uri_mut() = format!("/containers/{id}/{action}{query}")
@@ -117,7 +119,7 @@ pub(super) async fn confine(
     match action {
         "exec" => checked_command(grant, request).await,
         // The engine also reads parameters from the body of a form.
-        "top" => Ok(request.map(|_| Body::empty())),
+        "top" | "start" => Ok(request.map(|_| Body::empty())),
         _ => Ok(request),
     }
 }

@@ -31,14 +31,13 @@ use tokio_util::sync::CancellationToken;
 
 use self::needs::Need;
 use super::router;
-use crate::http::unread;
 use crate::{
     backend::{
         handle::{AgentHandle, NodeState},
         person::Person,
     },
     containers::{container_search::HERE, passes},
-    http::{error::ApiError, query::ReadOnly},
+    http::{error::ApiError, query::ReadOnly, unread},
 };
 
 /// How long a request waits until a node that has just started knows its people.
@@ -156,6 +155,7 @@ async fn serve(
         login,
         signer,
         is_renamed,
+        whole_view: handle.view.clone(),
     });
     match name {
         Some(name) if is_renamed => handle.view = namespace_view(name, handle.view.clone()),

@@ -97,9 +97,15 @@ fn need(method: &Method, path: &str) -> Need {
             _,
         )
         | ("GET", ["exec", _, "json"], _) => Need::Container(Verb::Exec),
-        ("POST", ["containers", _, "kill" | "stop" | "restart" | "wait"], _) => {
-            Need::Container(Verb::Write)
-        }
+        (
+            "POST",
+            [
+                "containers",
+                _,
+                "kill" | "stop" | "start" | "restart" | "pause" | "unpause" | "wait",
+            ],
+            _,
+        ) => Need::Container(Verb::Write),
         (_, ["shoal", "v1", rest @ ..], _) => need_of_shoal(method, rest),
         _ if is_below(path, &ENGINE_PATHS) => Need::Engine,
         _ => Need::Admin,
@@ -116,12 +122,18 @@ fn need_of_shoal(method: &str, parts: &[&str]) -> Need {
             ],
         ) => Need::Nothing,
         ("GET", ["containers"]) => Need::ContainerList(ListForm::Shoal),
-        ("GET", ["why" | "recovery" | "sites" | "traffic" | "failures", ..]) => {
-            Need::Rule(Verb::Read, Kind::Services)
-        }
+        (
+            "GET",
+            [
+                "why" | "status" | "recovery" | "sites" | "traffic" | "failures",
+                ..,
+            ],
+        ) => Need::Rule(Verb::Read, Kind::Services),
         ("GET", ["health", _]) => Need::Rule(Verb::Logs, Kind::Services),
         ("GET", ["volumes" | "protection"]) => Need::Rule(Verb::Read, Kind::Volumes),
-        ("POST", ["check" | "plan" | "keep"]) => Need::Rule(Verb::Write, Kind::Services),
+        ("POST", ["check" | "plan" | "keep"] | ["projects", _, "open"]) => {
+            Need::Rule(Verb::Write, Kind::Services)
+        }
         ("GET", ["overview" | "timeline" | "usage" | "metrics", ..]) => Need::Overview,
         _ => Need::Admin,
     }

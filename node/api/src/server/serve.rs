@@ -97,6 +97,10 @@ impl Server {
         resting: CancellationToken,
     ) {
         let handle: AgentHandle = handle.into();
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(crate::apps::sweeping::run(handle.clone())),
+        );
         let connections = Connections {
             stays: self.stays.clone(),
             silent: self.silent.clone(),

@@ -1,5 +1,6 @@
 //! `/services`: lists and shows services.
 
+mod differences;
 pub(crate) mod distribution;
 pub(crate) mod planned;
 pub(crate) mod service_object;
@@ -34,7 +35,7 @@ pub(super) async fn list(
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
     let filters = Filters::read(&parameters, &FILTERS)?;
-    let view = handle.view.borrow().clone();
+    let view = with_certificates(&handle);
     let with_status = parameters.flag("status");
     let running = with_status.then(|| running_tasks(&view));
     let form = Form::asked(&parameters);
@@ -92,9 +93,18 @@ pub(super) async fn inspect(
     Id(id): Id,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let view = handle.view.borrow().clone();
+    let view = with_certificates(&handle);
     let service = lookup::service(&view, &id, Purpose::Read)?;
     let form = Form::asked(&parameters);
     let addresses = Addresses::of(&handle, &view);
     json(&service_object::of(&view, service, form, None, &addresses)?)
+}
+
+fn with_certificates(handle: &AgentHandle) -> std::sync::Arc<shoal_scheduler::view::ClusterView> {
+    let mut view = handle.view.borrow().clone();
+    handle
+        .person
+        .iter()
+        .for_each(|person| person.add_certificates(&mut view));
+    view
 }

@@ -14,7 +14,7 @@ use shoal_scheduler::{
     spec::{FileKind, FileSpec, NetworkSpec, ServiceSpec},
 };
 
-use super::{service_orders::check_shape, stored_spec::to_store};
+use super::{differences, service_orders::check_shape, stored_spec::to_store};
 use crate::{
     backend::{
         handle::{AgentHandle, Question, ServiceChange},
@@ -25,7 +25,7 @@ use crate::{
     files,
     http::{body, body::JsonText, error::ApiError},
     networks,
-    volumes::compose_data,
+    volumes::{compose_data, keeping},
 };
 
 /// A change that a client may make: a network, secret or config to create, or else a change of a service.
@@ -51,6 +51,8 @@ struct Planned {
     /// The orders that make the changes. Each has the name of its object, for errors.
     orders: Vec<(String, Order)>,
     services: Vec<ServiceChange>,
+    /// The spec of each service before, and its text afterwards, under the names that the client uses.
+    specs: Vec<(Option<Arc<ServiceSpec>>, Option<String>)>,
     /// Warnings from the API itself. The agent may add others.
     warnings: Vec<String>,
 }
@@ -98,6 +100,7 @@ impl Planned {
                 let order = Order::RemoveService { service };
                 self.orders.push((format!("service {name}"), order));
                 self.services.push((Some(service), None));
+                self.specs.push((Some(current.spec.clone()), None));
             }
             return Ok(());
         };
@@ -112,6 +115,10 @@ impl Planned {
             serde_json::from_str(stored.as_ref().unwrap_or(&spec_json)).map_err(unreadable)?;
         let name = format!("service {}", spec.name);
         let service = current.map(|current| current.id);
+        self.specs.push((
+            current.map(|current| current.spec.clone()),
+            Some(spec_json.clone()),
+        ));
         let order = match current {
             Some(current) => Order::UpdateService {
                 service: current.id,
@@ -175,9 +182,40 @@ pub(crate) async fn plan(
     State(handle): State<AgentHandle>,
     JsonText(text): JsonText,
 ) -> Result<Response, ApiError> {
-    let (warnings, changes) = Planned::read(&handle, &text)?.check(&handle).await?;
+    let (mut planned, view, mut settings) = (
+        Planned::read(&handle, &text)?,
+        handle.view.borrow().clone(),
+        Vec::new(),
+    );
+    for (old, text) in std::mem::take(&mut planned.specs) {
+        let mut new = None;
+        if let Some(text) = text {
+            let text = keeping::expanded(&handle, text).await?;
+            planned
+                .warnings
+                .extend(keeping::warnings(&handle, &text).await);
+            new = Some(serde_json::from_str(&text).map_err(unreadable)?);
+        }
+        if let Some(old) = old {
+            planned
+                .warnings
+                .extend(differences::left_data(&old, new.as_ref()));
+            settings.extend(
+                new.iter()
+                    .flat_map(|new| differences::settings(&view, &old, new)),
+            );
+        }
+    }
+    let (mut warnings, changes) = planned.check(&handle).await?;
+    // Nothing has happened yet, so a rollback would undo another update.
+    for warning in &mut warnings {
+        if let Some((fact, _)) = warning.split_once(". To undo that:") {
+            *warning = fact.replacen(" now has ", " would have ", 1);
+        }
+    }
     let question = |reply| Question::Forecast { changes, reply };
     let mut plan = ask(&handle, question).await?;
     plan["Warnings"] = json!(warnings);
+    plan["Settings"] = json!(settings);
     body::json(&plan)
 }

@@ -12,7 +12,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::{
     placement,
     spec::{Folder, MountType, ServiceSpec, namespace},
-    view::{ClusterView, NodeStatus},
+    view::{ClusterView, NodeStatus, NodeView},
 };
 use tokio::time::timeout;
 
@@ -305,30 +305,10 @@ fn first_home(view: &ClusterView, spec: &ServiceSpec) -> Result<NodeId, ApiError
     let last = tasks
         .max_by_key(|task| (!task.report.state.is_terminal(), task.report.ran_at))
         .map(|task| task.node);
-    let able = view.nodes.values().filter(|node| {
-        let mut facts = node.facts.clone();
-        facts.devices = spec
-            .needed_devices()
-            .map(|path| (path.to_owned(), true))
-            .chain(facts.devices)
-            .collect();
-        placement::may_run(
-            spec,
-            node.id,
-            &placement::Node {
-                hostname: node.hostname.clone(),
-                addresses: node
-                    .addresses
-                    .iter()
-                    .map(std::net::SocketAddr::ip)
-                    .collect(),
-                labels: node.spec.labels.clone(),
-                is_demoted: node.is_demoted,
-                facts,
-                ..placement::Node::default()
-            },
-        )
-    });
+    let able = view
+        .nodes
+        .values()
+        .filter(|node| placement::may_run(spec, node.id, &for_placement(node, spec)));
     let best = able
         .min_by_key(|node| (node.id != view.this_node, node.status != NodeStatus::Ready))
         .map(|node| node.id);
@@ -338,4 +318,26 @@ fn first_home(view: &ClusterView, spec: &ServiceSpec) -> Result<NodeId, ApiError
             spec.name
         ))
     })
+}
+
+/// A node as constraints see it. It counts as having the devices for which it has not looked yet.
+pub(crate) fn for_placement(node: &NodeView, spec: &ServiceSpec) -> placement::Node {
+    let mut facts = node.facts.clone();
+    facts.devices = spec
+        .needed_devices()
+        .map(|path| (path.to_owned(), true))
+        .chain(facts.devices)
+        .collect();
+    placement::Node {
+        hostname: node.hostname.clone(),
+        addresses: node
+            .addresses
+            .iter()
+            .map(std::net::SocketAddr::ip)
+            .collect(),
+        labels: node.spec.labels.clone(),
+        is_demoted: node.is_demoted,
+        facts,
+        ..placement::Node::default()
+    }
 }

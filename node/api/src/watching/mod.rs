@@ -7,4 +7,7 @@ pub(crate) mod metrics;
 pub(crate) mod overview;
 pub(crate) mod overview_object;
 
+pub(crate) mod notifications;
+pub(crate) mod recipients;
 pub(crate) mod sites;
+pub(crate) mod status;

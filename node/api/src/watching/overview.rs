@@ -79,16 +79,6 @@ pub(crate) async fn timeline(State(handle): State<AgentHandle>) -> Result<Respon
     body::json(&handle.monitor.timeline.recent())
 }
 
-/// `POST /shoal/v1/page/links`: a link that signs a browser in to the page of `agent --http`.
-pub(crate) async fn new_link(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
-    let link = handle.parts.new_link.ok_or(ApiError::PageNotFound)?();
-    body::json(
-        &link.map_err(|why| {
-            ApiError::Unavailable(format!("the agent can't serve the page: {why}"))
-        })?,
-    )
-}
-
 async fn produce(handle: AgentHandle, events: watch::Sender<Bytes>) {
     let usages = watch::Sender::default();
     let (mut view, mut measured, mut counts) = (

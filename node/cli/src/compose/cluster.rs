@@ -12,9 +12,11 @@ use shoal_client::{
 use shoal_scheduler::{
     placement,
     spec::{Extras, Folder, ServiceSpec},
+    task::Slot,
     view::NodeFacts,
 };
 
+use super::project::Project;
 use crate::{format::words::harmless, session::Session, stack::stack_services, tasks::recency};
 
 /// The beginning of the error of a task whose program has failed.
@@ -40,26 +42,8 @@ impl Deployed {
         project: &str,
         names: &[String],
     ) -> Result<Vec<Self>, CliError> {
-        let all = stack_services(session, project)
-            .await?
-            .into_iter()
-            .filter_map(|object| {
-                let spec = ServiceSpec::deserialize(object.spec.json()).ok()?;
-                let name = spec
-                    .name
-                    .strip_prefix(&format!("{project}_"))
-                    .unwrap_or(&spec.name)
-                    .to_owned();
-                let name = spec
-                    .labels
-                    .get(shoal_compose::NAME_LABEL)
-                    .cloned()
-                    .unwrap_or(name);
-                Some(Self { name, object, spec })
-            });
-        let mut all =
-            Vec::from_iter(all.filter(|one| names.is_empty() || names.contains(&one.name)));
-        all.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut all = Self::with_one_offs(session, project, names).await?;
+        all.retain(|one| !one.spec.is_one_off());
         match names
             .iter()
             .find(|name| all.iter().all(|one| one.name != **name))
@@ -69,6 +53,26 @@ impl Deployed {
             ))),
             None => Ok(all),
         }
+    }
+
+    /// The same with the commands of `run`. A name need not exist.
+    pub(super) async fn with_one_offs(
+        session: &Session,
+        project: &str,
+        names: &[String],
+    ) -> Result<Vec<Self>, CliError> {
+        let all = stack_services(session, project)
+            .await?
+            .into_iter()
+            .filter_map(|object| {
+                let spec = ServiceSpec::deserialize(object.spec.json()).ok()?;
+                let name = spec.short_name().to_owned();
+                Some(Self { name, object, spec })
+            });
+        let mut all =
+            Vec::from_iter(all.filter(|one| names.is_empty() || names.contains(&one.name)));
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(all)
     }
 
     pub(super) fn id(&self) -> &str {
@@ -119,6 +123,40 @@ impl Deployed {
         )
     }
 
+    /// Its tasks that have a running container. `index`: only that of this replica.
+    pub(super) async fn running(
+        &self,
+        client: &AgentClient,
+        index: Option<u64>,
+    ) -> Result<Vec<Task>, CliError> {
+        let mut tasks = self.tasks(client).await?;
+        tasks.retain(|task| {
+            !has_ended(task)
+                && !task.container_id().is_empty()
+                && index.is_none_or(|index| task.slot == Some(index))
+        });
+        Ok(tasks)
+    }
+
+    /// The name by which `docker` finds the container of a task.
+    pub(super) fn container_name(&self, task: &Task) -> String {
+        let slot = match task
+            .node_id
+            .parse()
+            .ok()
+            .filter(|_| self.spec.mode.is_global())
+        {
+            Some(node) => Slot::Node(node),
+            None => Slot::Number(task.slot.unwrap_or(0).max(1)),
+        };
+        harmless(
+            &self
+                .spec
+                .container_name(slot.number())
+                .unwrap_or_else(|| format!("{}.{slot}", self.spec.name)),
+        )
+    }
+
     /// Whether it should have tasks, but all have ended.
     pub(super) async fn has_ended(&self, client: &AgentClient) -> Result<bool, CliError> {
         let tasks = self.tasks(client).await?;
@@ -131,6 +169,19 @@ pub(super) fn has_ended(task: &Task) -> bool {
         task.status.state.as_str(),
         "complete" | "failed" | "shutdown" | "rejected" | "orphaned" | "remove"
     )
+}
+
+/// The status with which the program of a task has ended by itself.
+pub(super) fn exit_status(task: &Task) -> Option<i64> {
+    let printed = || {
+        status(task)
+            .strip_prefix("Exited (")?
+            .split(')')
+            .next()?
+            .parse()
+            .ok()
+    };
+    matches!(task.status.state.as_str(), "complete" | "failed").then(|| printed().unwrap_or(1))
 }
 
 /// The state of a task in Compose's words, or why it does not run.
@@ -159,9 +210,9 @@ pub(super) fn status(task: &Task) -> String {
 
 /// The machines, and the homes of data.
 pub(super) struct Cluster {
-    /// The id of the agent's node.
+    /// The id of the agent's node. For stored files, that of the node with their folder, while it is up.
     pub(super) me: String,
-    /// Whether this command runs on the agent's machine.
+    /// Whether this command runs on that node's machine, and may look at the project's folder there.
     pub(super) is_local: bool,
     pub(super) nodes: Vec<Node>,
     /// Those in use come first.
@@ -177,6 +228,21 @@ impl Cluster {
             nodes: client.get("/nodes").await?,
             homes: client.get("/shoal/v1/volumes?homes-only=true").await?,
         })
+    }
+
+    /// Stored files mean the same on whichever machine somebody deploys them.
+    pub(super) fn seen_from(mut self, project: &Project) -> Self {
+        let node = project.files.borrow().node.clone();
+        if project.is_stored() && !node.is_empty() && node != self.me {
+            self.is_local = false;
+            if self
+                .node(&node)
+                .is_some_and(|one| one.status.state == "ready")
+            {
+                self.me = node;
+            }
+        }
+        self
     }
 
     /// The id of the node that has the data of a volume.

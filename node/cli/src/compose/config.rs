@@ -1,16 +1,27 @@
-//! `shoal compose config`: prints the merged files. It needs no agent.
+//! `shoal compose config`: prints the merged files. For those in a folder, it needs no agent.
 
 use std::collections::BTreeSet;
 
 use clap::Args;
 use shoal_client::error::CliError;
 
-use super::project::ProjectArgs;
+use super::{Selection, reading::ProjectArgs};
 use crate::session::Session;
 
 #[derive(Args, Debug)]
-#[group(multiple = false)]
 pub(super) struct ConfigArgs {
+    #[command(flatten)]
+    part: Part,
+    /// Write to this file, instead of the standard output
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<std::path::PathBuf>,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
+#[group(multiple = false)]
+struct Part {
     /// Format of the output [default: yaml]
     #[arg(long, value_parser = ["yaml", "json"])]
     format: Option<String>,
@@ -18,8 +29,14 @@ pub(super) struct ConfigArgs {
     #[arg(short, long)]
     quiet: bool,
     /// Print the names of the services
-    #[arg(long)]
+    #[arg(id = "names", long = "services")]
     services: bool,
+    /// Print the names of the networks
+    #[arg(long)]
+    networks: bool,
+    /// Print the variables that the files can use
+    #[arg(long)]
+    environment: bool,
     /// Print the names of the volumes
     #[arg(long)]
     volumes: bool,
@@ -31,26 +48,62 @@ pub(super) struct ConfigArgs {
     profiles: bool,
 }
 
-pub(super) fn run(
+pub(super) async fn run(
     session: &mut Session,
     project: &ProjectArgs,
     args: &ConfigArgs,
 ) -> Result<(), CliError> {
-    let loaded = project.load(session, &[])?.loaded;
+    let mut project = project.load(session, &args.only.services).await?;
+    let selected = Vec::from_iter(
+        project
+            .selected(&args.only.services, true)
+            .into_iter()
+            .map(str::to_owned),
+    );
+    // Compose lists all services, even if some are named.
+    if !args.part.services {
+        project.loaded.keep_only(&selected);
+    }
+    let text = match args.part.environment {
+        true => project
+            .environment
+            .variables
+            .iter()
+            .flat_map(|(name, value)| [name, "=", value, "\n"])
+            .collect(),
+        false => text_of(&project.loaded, &args.part),
+    };
+    match args.output.as_ref().filter(|_| !args.part.quiet) {
+        Some(file) => std::fs::write(file, text)
+            .map_err(|error| CliError::failed(format!("can't write {}: {error}", file.display()))),
+        None => session.out.data(text),
+    }
+}
+
+fn text_of(loaded: &shoal_compose::Loaded, args: &Part) -> String {
     let json = loaded.to_json();
     let section = |name: &str| json[name].as_object().into_iter().flatten();
     let names: BTreeSet<&str> = match args {
-        ConfigArgs { quiet: true, .. } => return Ok(()),
-        ConfigArgs { services: true, .. } => loaded.origins.keys().map(String::as_str).collect(),
-        ConfigArgs { volumes: true, .. } => {
-            section("volumes").map(|(name, _)| name.as_str()).collect()
+        Part { quiet: true, .. } => BTreeSet::new(),
+        Part { networks: true, .. } => {
+            let has_default = loaded
+                .project
+                .networks
+                .iter()
+                .any(|one| one.name == format!("{}_default", loaded.project.name));
+            section("networks")
+                .map(|(name, _)| name.as_str())
+                .chain(has_default.then_some("default"))
+                .collect()
         }
-        ConfigArgs { images: true, .. } => loaded
+        Part { services: true, .. } => loaded.origins.keys().map(String::as_str).collect(),
+        Part { volumes: true, .. } => section("volumes").map(|(name, _)| name.as_str()).collect(),
+        Part { images: true, .. } => loaded
             .origins
             .values()
             .map(|one| one.image.as_str())
             .collect(),
-        ConfigArgs { profiles: true, .. } => {
+        Part { profiles: true, .. } => {
             let active = section("services")
                 .filter_map(|(_, service)| service["profiles"].as_array())
                 .flatten()
@@ -59,10 +112,8 @@ pub(super) fn run(
                 .chain(loaded.inactive.values().flatten().map(String::as_str))
                 .collect()
         }
-        _ if args.format.as_deref() == Some("json") => {
-            return session.out.line(&format!("{json:#}"));
-        }
-        _ => return session.out.data(loaded.to_yaml()),
+        _ if args.format.as_deref() == Some("json") => return format!("{json:#}\n"),
+        _ => return loaded.to_yaml(),
     };
-    names.iter().try_for_each(|name| session.out.line(name))
+    names.into_iter().flat_map(|name| [name, "\n"]).collect()
 }

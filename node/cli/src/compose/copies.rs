@@ -29,7 +29,7 @@ const PAUSE_SHARE: &str = "1%";
 /// The stored option with the paths of `--copy-folder`, as a list in JSON.
 const FOLDERS: &str = "folders";
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct CopiesArgs {
     /// Keep copies of all data on this many other machines, and of the images; the project remembers
     /// this until you give 0

@@ -36,10 +36,22 @@ pub(super) async fn run(command: &mut Command, input: Option<&str>) -> Result<()
         // If the command ends early, its status says so.
         let _ = pipe.write_all(input.as_bytes()).await;
     }
-    match child.wait().await.map_err(failure)?.code() {
-        Some(0) => Ok(()),
-        code => Err(CliError::Status(
-            code.and_then(|code| code.try_into().ok()).unwrap_or(1),
-        )),
+    exit_with(
+        child
+            .wait()
+            .await
+            .map_err(failure)?
+            .code()
+            .unwrap_or(1)
+            .into(),
+    )
+}
+
+/// The result of a command that passes on the status of another program.
+pub(super) fn exit_with(status: i64) -> Result<(), CliError> {
+    if status == 0 {
+        Ok(())
+    } else {
+        Err(CliError::Status(status.try_into().unwrap_or(1)))
     }
 }

@@ -1,37 +1,46 @@
-//! `shoal compose down`: removes a project from the cluster. It never deletes a folder, or data that came from one.
+//! `shoal compose down` and `rm`: remove services from the cluster. They never delete a folder, or data that came from one.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use clap::Args;
-use shoal_api_types::objects::Volume;
-use shoal_client::{error::CliError, query::Target};
-use shoal_compose::is_anonymous_volume;
+use shoal_api_types::{apps::stopped, objects::Service};
+use shoal_client::error::CliError;
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::{spec::Folder, volume};
-use tokio::time::{Instant, sleep};
 
 use super::{
     Selection,
+    anonymous::is_anonymous,
     cluster::{Cluster, Deployed},
     copies::ProjectCopies,
-    project::{Project, ProjectArgs},
-    stopping::{POLL_EVERY, until_stopped, waves},
+    fresh_start,
+    project::Project,
+    reading::ProjectArgs,
+    stopping::{Ending, GraceArgs, halt, until_stopped, waves},
     summary,
     takeover::Takeover,
+    waiting::once_free,
 };
-use crate::{remove, session::Session, stack::remove_stack};
+use crate::{
+    plan, question::confirm, remove, revisions::Revisions, session::Session, stack::remove_stack,
+};
 
-/// How long the machines may take to remove the stopped containers that still have a volume.
-const FREE_TIME_MAX: Duration = Duration::from_secs(10);
-
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct DownArgs {
-    /// Also delete the project's volumes, on all machines. Folders and external volumes stay
-    #[arg(short, long, conflicts_with = "services")]
+    /// Also delete the volumes, on all machines. Folders, external volumes and those that other services use stay
+    #[arg(short, long)]
     volumes: bool,
     /// Also remove services of the project that the files no longer contain
     #[arg(long)]
     remove_orphans: bool,
+    /// Also delete this machine's images of the services; `local`: only those that were built without a name
+    #[arg(long, value_parser = ["local", "all"])]
+    rmi: Option<String>,
+    /// Also delete the app's files from the cluster [default: with -v, if this folder has the newest]
+    #[arg(long, conflicts_with = "services")]
+    forget: bool,
+    #[command(flatten)]
+    grace: GraceArgs,
     #[command(flatten)]
     undo: crate::undo::UndoArgs,
     #[command(flatten)]
@@ -40,76 +49,114 @@ pub(super) struct DownArgs {
     only: Selection,
 }
 
+#[derive(Args, Debug)]
+pub(super) struct RmArgs {
+    /// Don't ask
+    #[arg(short, long, alias = "yes")]
+    force: bool,
+    /// Also remove services that run
+    #[arg(short, long)]
+    stop: bool,
+    /// Also delete their volumes without a name
+    #[arg(short, long)]
+    volumes: bool,
+    #[command(flatten)]
+    only: Selection,
+}
+
 pub(super) async fn run(
     session: &mut Session,
-    project: &ProjectArgs,
+    chosen: &ProjectArgs,
     args: DownArgs,
 ) -> Result<(), CliError> {
-    let (name, project) = project.read_if_needed(&args.only.services)?;
+    let (name, project) = chosen.read_if_needed(session, &args.only.services).await?;
+    let (folder, is_whole) = (
+        project.as_ref().filter(|one| !one.is_stored()),
+        args.only.services.is_empty(),
+    );
+    if project.is_none() {
+        Deployed::named(session, &name, &args.only.services).await?;
+    }
     let is_known = |one: &Deployed| {
         args.remove_orphans
             || one.spec.served_volume().is_some()
-            || project
-                .as_ref()
-                .is_none_or(|project| project.has(&one.name))
+            || folder.is_none_or(|project| project.has(&one.name))
     };
     let (services, orphans): (Vec<_>, Vec<_>) =
-        Deployed::named(session, &name, &args.only.services)
+        Deployed::with_one_offs(session, &name, &args.only.services)
             .await?
             .into_iter()
             .partition(is_known);
+    if chosen.dry_run {
+        if args.volumes {
+            session
+                .out
+                .note("warning: with -v, the volumes below would be deleted")?;
+        }
+        return plan::show(
+            session,
+            waves(&services)
+                .concat()
+                .iter()
+                .map(|one| plan::planned_change(Some(one.id()), None))
+                .collect(),
+        )
+        .await;
+    }
     let cluster = Cluster::fetch(&session.client).await?;
     // Many people update an app with `down`, `pull` and `up`.
-    if !args.volumes && args.only.services.is_empty() {
-        let all = Vec::from_iter(
-            services
-                .iter()
-                .chain(&orphans)
-                .map(|one| one.object.clone()),
-        );
+    if !args.volumes && is_whole {
+        let all = Deployed::objects(&Deployed::named(session, &name, &[]).await?);
         args.undo.prepare(session, &name, &all, false).await?;
     }
-    for wave in waves(&services) {
-        for service in &wave {
-            remove::part(
-                session,
-                "service",
-                service.id(),
-                &service.spec.name,
-                args.write,
-            )
-            .await?;
-        }
-        until_stopped(session, &wave).await?;
-    }
+    remove_services(session, &services, args.grace.ending(), args.write).await?;
     for orphan in &orphans {
         session.out.note(&format!("warning: service {} stays, because the files don't contain it. To remove it, add --remove-orphans", orphan.name))?;
     }
-    if orphans.is_empty() && args.only.services.is_empty() {
+    if orphans.is_empty() && is_whole {
         remove_stack(session, &name, args.write).await?;
+        Takeover::find(session, &name)
+            .await
+            .give_back(session)
+            .await?;
     }
-    let (data, mut told) = (summary::data(&services, &cluster), BTreeSet::new());
-    if args.volumes {
-        let volumes = deletable(project.as_ref(), &services, &cluster);
-        // Without services, the project may belong to Docker Compose alone.
-        if !services.is_empty() {
-            Takeover::find(session, &name)
-                .await
-                .free(session, &volumes)
-                .await?;
-        }
-        remove_volumes(session, &volumes, &data).await?;
+    if args.volumes && is_whole {
+        fresh_start::delete_data(session, &name, project.as_ref(), &services, &cluster).await?;
         crate::undo::forget(session, &name, 0).await?;
         ProjectCopies::stored(session, &name)
             .await?
             .off()
             .store(session)
             .await?;
+    } else if args.volumes {
+        remove_own_volumes(session, &name, &services, true).await?;
     }
-    for one in data.iter().filter(|one| {
-        !one.mount.read_only && one.home != one.own_node && (one.is_folder || !args.volumes)
-    }) {
-        if told.insert(&one.title) {
+    let revisions = Revisions::of(session, &name).await?;
+    if args.forget
+        || (args.volumes
+            && is_whole
+            && folder.is_some_and(|project| revisions.is_known_to(project.folder())))
+    {
+        revisions.forget_until(session, u64::MAX).await?;
+    }
+    if let Some((which, project)) = args.rmi.as_ref().zip(project.as_ref()) {
+        remove_images(session, project, &args.only.services, which == "all").await?;
+    }
+    warn_of_moved_data(session, &services, &cluster, args.volumes)
+}
+
+fn warn_of_moved_data(
+    session: &mut Session,
+    services: &[Deployed],
+    cluster: &Cluster,
+    has_deleted_volumes: bool,
+) -> Result<(), CliError> {
+    let mut told = BTreeSet::new();
+    for one in summary::data(services, cluster) {
+        let is_away = !one.mount.read_only
+            && one.home != one.own_node
+            && (one.is_folder || !has_deleted_volumes);
+        if is_away && !one.service.spec.is_one_off() && told.insert(one.title.clone()) {
             let (there, here) = (cluster.name_of(&one.home), cluster.name_of(&one.own_node));
             session.out.note(&format!(
                 "warning: the data of {} is on {there}, so Docker Compose on {here} would not have it. To bring it back: \
@@ -121,87 +168,120 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// The names of the project's own volumes, and of the anchors that hold no data.
-fn deletable(
-    project: Option<&Project>,
+async fn remove_services(
+    session: &mut Session,
     services: &[Deployed],
-    cluster: &Cluster,
-) -> BTreeSet<String> {
-    let declared = project
-        .iter()
-        .flat_map(|project| &project.loaded.project.volumes);
-    let mut names = BTreeSet::from_iter(
-        declared
-            .filter(|one| !one.is_external)
-            .map(|one| one.name.clone()),
-    );
-    for service in services {
-        let owned = service
-            .spec
-            .container()
-            .mounts
-            .iter()
-            .filter(|mount| volume::is_owned(&service.spec, mount));
-        names.extend(
-            owned
-                .filter(|mount| !mount.target.starts_with(Folder::ANCHORS))
-                .map(|mount| mount.source.clone()),
-        );
-        // Data that has returned stays in its anchor until a task starts.
-        let has_run = service.spec.mode.slots() > 0;
-        let empty = service.folders().into_iter().filter(|(anchor, folder)| {
-            !folder.moves || (has_run && cluster.home_of(anchor) == Some(&folder.node))
-        });
-        names.extend(empty.map(|(anchor, _)| anchor.to_owned()));
+    ending: Ending,
+    write: WriteArgs,
+) -> Result<(), CliError> {
+    for wave in waves(services) {
+        for service in &wave {
+            halt(session, [*service], ending).await?;
+            remove::part(session, "service", service.id(), &service.spec.name, write).await?;
+        }
+        until_stopped(session, &wave).await?;
     }
-    // The anonymous volumes of services that an earlier `down` has removed.
-    for service in project
-        .iter()
-        .flat_map(|project| &project.loaded.project.services)
-    {
-        let left = cluster.homes.iter().filter(|home| {
-            home.service == service.name && is_anonymous_volume(&service.name, &home.name)
-        });
-        names.extend(left.map(|home| home.name.clone()));
-    }
-    names
+    Ok(())
 }
 
-async fn remove_volumes(
+/// Deletes the volumes of removed services that no other service of the project mounts.
+async fn remove_own_volumes(
     session: &mut Session,
-    names: &BTreeSet<String>,
-    data: &[summary::Data<'_>],
+    project: &str,
+    removed: &[Deployed],
+    includes_named: bool,
 ) -> Result<(), CliError> {
-    let all: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
-    let found = all
-        .iter()
-        .filter(|one| names.contains(one.name.as_str()))
-        .map(|one| {
-            let name = volume::name_on_engine(&one.name, &one.service, one.slot(), &one.node);
-            (name, one.node.as_str(), one.node_id.as_str())
+    let (others, mut names) = (
+        Deployed::named(session, project, &[]).await?,
+        BTreeSet::new(),
+    );
+    for Deployed { spec, .. } in removed.iter().filter(|one| !one.spec.is_one_off()) {
+        let own = spec.container().mounts.iter().filter(|mount| {
+            volume::is_owned(spec, mount) && !mount.target.starts_with(Folder::ANCHORS)
         });
-    let began = Instant::now();
-    for (name, node, id) in BTreeSet::from_iter(found) {
-        let folder = data
+        names.extend(
+            own.filter(|mount| includes_named || is_anonymous(mount))
+                .map(|mount| mount.source.clone()),
+        );
+    }
+    names.retain(|name| {
+        others
             .iter()
-            .find(|one| one.is_folder && one.mount.source == name && one.home == id);
-        session.out.line(&match folder {
-            Some(folder) => format!(
-                "Keeping folder {} on {node}. The next `up` uses it only if you type it there",
-                folder.title
-            ),
-            None => format!("Removing volume {name} on {node}"),
-        })?;
-        while let Err(error) = session
+            .all(|one| !volume::is_mounted(&one.spec, name))
+    });
+    fresh_start::remove_volumes(session, &names, |_, _| false).await
+}
+
+async fn remove_images(
+    session: &mut Session,
+    project: &Project,
+    names: &[String],
+    is_all: bool,
+) -> Result<(), CliError> {
+    let images = project
+        .selected(names, false)
+        .into_iter()
+        .map(|name| (name, &project.loaded.origins[name].image));
+    let images = images.filter(|(name, image)| {
+        is_all || **image == format!("{}-{name}", project.name()).to_lowercase()
+    });
+    let services: Vec<Service> = session.client.get("/services").await?;
+    for image in BTreeSet::from_iter(images.map(|(_, image)| image)) {
+        // This machine may have the only copy.
+        let is_used = services
+            .iter()
+            .filter_map(|one| one.spec.container().image.strip_prefix(image.as_str()))
+            .any(|rest| rest.is_empty() || rest.starts_with([':', '@']));
+        let removing = async || match session
             .client
-            .delete(Target::new("/volumes").segment(&name).with("node", id))
-            .await
+            .try_delete(format!("/images/{image}"))
+            .await?
         {
-            if began.elapsed() > FREE_TIME_MAX {
-                return Err(error);
-            }
-            sleep(POLL_EVERY).await;
+            Err(refusal) if refusal.status != 404 => Err(refusal.into()),
+            _ => Ok(()),
+        };
+        let removed = if is_used {
+            Err(CliError::failed("a service uses it"))
+        } else {
+            once_free(removing).await
+        };
+        match removed {
+            Ok(()) => session.out.line(&format!("Removed image {image}"))?,
+            Err(error) => session
+                .out
+                .note(&format!("warning: image {image} stays: {error}"))?,
         }
     }
     Ok(())
+}
+
+pub(super) async fn rm(
+    session: &mut Session,
+    project: &str,
+    args: &RmArgs,
+) -> Result<(), CliError> {
+    let mut services = Vec::new();
+    for one in Deployed::with_one_offs(session, project, &args.only.services).await? {
+        let has_ended = one.spec.schedule().is_none() && one.has_ended(&session.client).await?;
+        if one.spec.served_volume().is_none()
+            && (args.stop || has_ended || stopped::is_stopped(&one.spec))
+        {
+            services.push(one);
+        }
+    }
+    if services.is_empty() {
+        return session.out.note("No stopped containers");
+    }
+    let names = Vec::from_iter(services.iter().map(|one| one.spec.name.as_str())).join(", ");
+    confirm(
+        session,
+        &format!("Going to remove {names}. Go on?"),
+        args.force,
+    )?;
+    remove_services(session, &services, Ending::Usual, WriteArgs::default()).await?;
+    if args.volumes {
+        remove_own_volumes(session, project, &services, false).await
+    } else {
+        Ok(())
+    }
 }

@@ -5,10 +5,7 @@ use std::io::{IsTerminal, stdin, stdout};
 use clap::Args;
 use shoal_client::error::CliError;
 
-use super::{
-    cluster::{Deployed, has_ended},
-    docker,
-};
+use super::{containers, docker};
 use crate::session::Session;
 
 #[derive(Args, Debug)]
@@ -51,21 +48,7 @@ pub(super) async fn run(
     args: ExecArgs,
 ) -> Result<(), CliError> {
     let (name, words) = args.words.split_at(1);
-    let tasks = Deployed::named(session, project, name).await?[0]
-        .tasks(&session.client)
-        .await?;
-    let live = tasks
-        .iter()
-        .filter(|task| !has_ended(task) && args.index.is_none_or(|index| task.slot == Some(index)));
-    let container = live
-        .map(|task| task.container_id())
-        .find(|id| !id.is_empty());
-    let container = container.ok_or_else(|| {
-        CliError::failed(format!(
-            "service {} is not running: see shoal compose ps --all",
-            name[0]
-        ))
-    })?;
+    let container = &containers::one(session, project, &name[0], args.index).await?;
     let has_terminal =
         !args.no_tty && stdin().is_terminal() && (args.tty || stdout().is_terminal());
     let mut command = docker::command(session, "exec");

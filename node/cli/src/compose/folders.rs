@@ -31,6 +31,16 @@ pub(super) struct Folders<'a> {
     pub(super) copies: &'a ProjectCopies,
 }
 
+/// The names that a path's anchor has if the folder moves, and if it does not. They are the same on all machines, wherever
+/// the project's folder is.
+pub(super) fn anchors_of(project: &Project, path: &Path) -> [String; 2] {
+    let name = volume_name(
+        project.name(),
+        &super::project::key(project.folder(), path).to_string_lossy(),
+    );
+    [name.clone(), name + Folder::FIXED]
+}
+
 fn overlap(one: &Path, other: &Path) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
@@ -150,6 +160,7 @@ impl Folders<'_> {
                 && origins[&draft.name].must_exist.contains(&source)
                 && !source.exists()
                 && !self.is_elsewhere(&source)
+                && !self.project.is_stored()
             {
                 return Err(CliError::failed(format!(
                     "service {}: {} does not exist, and create_host_path is false",
@@ -187,17 +198,9 @@ impl Folders<'_> {
         }
     }
 
-    /// The names that a path's anchor has if the folder moves, and if it does not. They are the same on all machines,
-    /// wherever the project's folder is.
-    fn anchors_of(&self, path: &Path) -> [String; 2] {
-        let key = path.strip_prefix(self.project.folder()).unwrap_or(path);
-        let name = volume_name(self.project.name(), &key.to_string_lossy());
-        [name.clone(), name + Folder::FIXED]
-    }
-
     /// The anchor that a path has already, and the id of its node.
     fn home_of(&self, path: &Path) -> Option<(String, &str)> {
-        self.anchors_of(path)
+        anchors_of(self.project, path)
             .into_iter()
             .find_map(|name| self.cluster.home_of(&name).map(|node| (name, node)))
     }
@@ -240,7 +243,7 @@ impl Folders<'_> {
                 )));
             }
             let moves = is_kept || self.may_move(root);
-            let [moving, fixed] = self.anchors_of(root);
+            let [moving, fixed] = anchors_of(self.project, root);
             return Ok(Folder {
                 path,
                 node: String::new(),
@@ -254,13 +257,20 @@ impl Folders<'_> {
             .as_ref()
             .is_some_and(|(_, folder)| folder.moves && folder.node != home);
         let moves = is_kept || has_moved || !name.ends_with(Folder::FIXED);
+        // A second checkout on the same machine has no data. A project that the user has moved has taken it along.
+        let has_stayed = |old: &str| old != path && Path::new(old).exists() && !root.exists();
         Ok(match known {
-            Some((_, folder)) if !is_here(&folder.node) && cluster.node(&folder.node).is_some() => {
+            Some((_, folder))
+                if (!is_here(&folder.node) || has_stayed(&folder.path))
+                    && cluster.node(&folder.node).is_some() =>
+            {
                 Folder { moves, ..folder }
             }
             _ => {
                 let node = match moves {
-                    true if cluster.is_local => &cluster.me,
+                    true if cluster.is_local || self.project.files.borrow().node == cluster.me => {
+                        &cluster.me
+                    }
                     true => "",
                     false => home,
                 };

@@ -48,7 +48,7 @@ fn bound_paths(spec: &ServiceSpec) -> impl Iterator<Item = &String> {
     bound.filter_map(|driver| driver.options.get("device"))
 }
 
-fn has_files(path: &str) -> bool {
+pub(super) fn has_files(path: &str) -> bool {
     fs::read_dir(path).map_or(Path::new(path).exists(), |mut entries| {
         entries.next().is_some()
     })
@@ -197,7 +197,7 @@ impl Folders<'_> {
         {
             let other = cluster.name_of(other);
             return Err(CliError::failed(format!(
-                "service {service} needs data on {there}, but its volume {volume} is on {other}. Bring them together with shoal volume move"
+                "service {service} needs data on {there}, but its volume {volume} is on {other}. Bring them together with shoal volume move. For `run`, you can replace a folder with -v"
             )));
         }
         for folder in &mut draft.extras.folders {
@@ -212,7 +212,11 @@ impl Folders<'_> {
                 continue;
             }
             let is_of_project = Path::new(path).starts_with(self.project.folder());
-            if !is_here && is_of_project && has_files(path) {
+            if !is_here
+                && is_of_project
+                && has_files(path)
+                && (cluster.is_local || !self.project.is_stored())
+            {
                 return Err(CliError::failed(format!(
                     "service {service} would start on {there}, without the files that {path} has on this machine. If its data has moved there, bring it back first. Otherwise, copy the project to {there}, and run this command there"
                 )));

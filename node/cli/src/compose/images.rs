@@ -17,12 +17,41 @@ use super::{
     cluster::Deployed,
     docker,
     draft::{Draft, MOUNTS},
-    project::{Project, ProjectArgs},
+    project::Project,
+    reading::ProjectArgs,
+    summary,
 };
 use crate::session::Session;
 
 #[derive(Args, Debug)]
+pub(super) struct PushArgs {
+    /// Go on if an image can't be pushed
+    #[arg(long)]
+    ignore_push_failures: bool,
+    /// Also push the images of the services on which the named ones depend
+    #[arg(long)]
+    include_deps: bool,
+    /// Don't show progress
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
 pub(super) struct PullArgs {
+    /// Leave out the images that can be built
+    #[arg(long)]
+    ignore_buildable: bool,
+    /// Succeed even if an image can't be pulled
+    #[arg(long)]
+    ignore_pull_failures: bool,
+    /// Also pull the images of the services on which the named ones depend
+    #[arg(long)]
+    include_deps: bool,
+    /// Which images to pull [default: always]
+    #[arg(long, value_parser = ["always", "missing"])]
+    policy: Option<String>,
     /// Don't show progress
     #[arg(short, long)]
     quiet: bool,
@@ -35,6 +64,27 @@ pub(super) struct BuildArgs {
     /// Set a variable of the build
     #[arg(long, value_name = "NAME=VALUE")]
     build_arg: Vec<String>,
+    /// Use this builder
+    #[arg(long)]
+    builder: Option<String>,
+    /// Limit the memory of the build
+    #[arg(short, long, value_name = "BYTES")]
+    memory: Option<String>,
+    /// Give the build this SSH agent or key
+    #[arg(long)]
+    ssh: Option<String>,
+    /// Add an attestation of provenance
+    #[arg(long)]
+    provenance: Option<String>,
+    /// Add an attestation with the image's software
+    #[arg(long)]
+    sbom: Option<String>,
+    /// Push the images afterwards
+    #[arg(long)]
+    push: bool,
+    /// Also build the images of the services on which the named ones depend
+    #[arg(long)]
+    with_dependencies: bool,
     /// Don't use the builder's cache
     #[arg(long)]
     no_cache: bool,
@@ -49,8 +99,14 @@ pub(super) struct BuildArgs {
 }
 
 /// The options of `up` that concern images.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub(super) struct ImageArgs {
+    /// Don't show the progress of pulls
+    #[arg(long)]
+    quiet_pull: bool,
+    /// Don't show the progress of builds
+    #[arg(long)]
+    quiet_build: bool,
     /// Build the images, even if they exist
     #[arg(long)]
     build: bool,
@@ -58,7 +114,7 @@ pub(super) struct ImageArgs {
     #[arg(long, conflicts_with = "build")]
     no_build: bool,
     /// When to pull images [default: as pull_policy says, or missing]
-    #[arg(long, value_parser = ["always", "missing", "never"])]
+    #[arg(long, value_parser = ["always", "missing", "never", "policy", "build"])]
     pull: Option<String>,
 }
 
@@ -67,18 +123,25 @@ pub(super) async fn pull_command(
     project: &ProjectArgs,
     args: &PullArgs,
 ) -> Result<(), CliError> {
-    let project = project.load(session, &args.only.services)?;
+    let project = project.load(session, &args.only.services).await?;
+    summary::warn(session, project.name()).await?;
     let (origins, mut seen) = (&project.loaded.origins, BTreeSet::new());
     let wanted = project
-        .selected(&args.only.services, false)
+        .selected(&args.only.services, args.include_deps)
         .into_iter()
         .map(|name| &origins[name]);
     let wanted = Vec::from_iter(
         wanted.filter(|one| may_be_pulled(&project, one) && seen.insert(&one.image)),
     );
     each(&wanted, async |origin| {
+        if (args.ignore_buildable && origin.build.is_some())
+            || (args.policy.as_deref() == Some("missing")
+                && describe(session, &origin.image).await?.is_some())
+        {
+            return Ok(());
+        }
         match pull(session, origin, args.quiet).await {
-            Err(_) if origin.build.is_some() => Ok(()),
+            Err(_) if origin.build.is_some() || args.ignore_pull_failures => Ok(()),
             pulled => pulled,
         }
     })
@@ -97,7 +160,55 @@ fn may_be_pulled(project: &Project, origin: &Origin) -> bool {
         && (!is_built || origin.image.contains('/'))
 }
 
-async fn pull(session: &Session, origin: &Origin, is_quiet: bool) -> Result<(), CliError> {
+pub(super) async fn push_command(
+    session: &mut Session,
+    project: &ProjectArgs,
+    args: &PushArgs,
+) -> Result<(), CliError> {
+    let project = project.load(session, &args.only.services).await?;
+    match push(
+        session,
+        &project,
+        project.selected(&args.only.services, args.include_deps),
+        args.quiet,
+    )
+    .await
+    {
+        Err(_) if args.ignore_push_failures => Ok(()),
+        pushed => pushed,
+    }
+}
+
+async fn push(
+    session: &Session,
+    project: &Project,
+    services: BTreeSet<&str>,
+    is_quiet: bool,
+) -> Result<(), CliError> {
+    let built = services
+        .into_iter()
+        .map(|name| &project.loaded.origins[name])
+        .filter(|one| one.build.is_some() && one.image.contains('/'));
+    each(&Vec::from_iter(built), async |origin| {
+        let mut command = docker::command(session, "push");
+        command
+            .args(is_quiet.then_some("--quiet"))
+            .arg(&origin.image)
+            .stdout(stderr());
+        docker::run(&mut command, None)
+            .await
+            .map_err(|error| explained(error, "push", origin))
+    })
+    .await
+}
+
+async fn pull(session: &mut Session, origin: &Origin, is_quiet: bool) -> Result<(), CliError> {
+    let is_quiet = is_quiet || session.out.is_quiet;
+    if !is_quiet {
+        session
+            .out
+            .note(&format!("Pulling image {}", origin.image))?;
+    }
     let mut command = docker::command(session, "pull");
     command.args((!origin.platform.is_empty()).then(|| format!("--platform={}", origin.platform)));
     command
@@ -121,14 +232,15 @@ pub(super) async fn build_command(
     project: &ProjectArgs,
     args: &BuildArgs,
 ) -> Result<(), CliError> {
-    let project = project.load(session, &args.only.services)?;
-    build(
-        session,
-        &project,
-        project.selected(&args.only.services, false),
-        args,
-    )
-    .await
+    let project = project.load(session, &args.only.services).await?;
+    summary::warn(session, project.name()).await?;
+    let selected = project.selected(&args.only.services, args.with_dependencies);
+    build(session, &project, selected.clone(), args).await?;
+    if args.push {
+        push(session, &project, selected, args.quiet).await
+    } else {
+        Ok(())
+    }
 }
 
 /// Builds the images of services, each after those that it needs.
@@ -157,9 +269,23 @@ async fn build(
         else {
             continue;
         };
+        if project.is_stored() && !project.folder().exists() {
+            return Err(CliError::failed(format!(
+                "can't build image {}: the cluster does not keep its sources, and this machine lacks {}",
+                origins[name].image,
+                project.folder().display()
+            )));
+        }
+        let values = [
+            ("builder", &args.builder),
+            ("memory", &args.memory),
+            ("ssh", &args.ssh),
+            ("provenance", &args.provenance),
+            ("sbom", &args.sbom),
+        ];
         session
             .out
-            .note(&format!("Building image {}", origins[name].image))?;
+            .progress(&format!("Building image {}", origins[name].image))?;
         let flags = [
             (args.no_cache, "--no-cache"),
             (args.pull, "--pull"),
@@ -168,6 +294,11 @@ async fn build(
         let mut command = docker::command(session, "build");
         command
             .args(&build.options)
+            .args(
+                values
+                    .iter()
+                    .filter_map(|(name, value)| Some(format!("--{name}={}", value.as_ref()?))),
+            )
             .args(
                 flags
                     .iter()
@@ -219,7 +350,11 @@ pub(super) async fn provide(
     let (mut to_build, mut pulled) = (BTreeSet::new(), BTreeMap::new());
     for name in services {
         let origin = &project.loaded.origins[*name];
-        let policy = args.pull.as_deref().unwrap_or(&origin.pull_policy);
+        let policy = args
+            .pull
+            .as_deref()
+            .filter(|word| *word != "policy")
+            .unwrap_or(&origin.pull_policy);
         let must_build = origin.build.is_some() && (args.build || policy == "build");
         let mut is_there = describe(session, &origin.image).await?.is_some();
         let wants_pull = match policy {
@@ -233,7 +368,7 @@ pub(super) async fn provide(
             && may_be_pulled(project, origin)
             && !pulled.contains_key(&origin.image)
         {
-            let result = pull(session, origin, false).await;
+            let result = pull(session, origin, args.quiet_pull).await;
             is_there |= result.is_ok();
             pulled.insert(&origin.image, result);
         }
@@ -241,7 +376,16 @@ pub(super) async fn provide(
             to_build.insert(*name);
         }
     }
-    build(session, project, to_build, &BuildArgs::default()).await?;
+    build(
+        session,
+        project,
+        to_build,
+        &BuildArgs {
+            quiet: args.quiet_build,
+            ..BuildArgs::default()
+        },
+    )
+    .await?;
     for (image, result) in pulled {
         if let Err(error) = result
             && describe(session, image).await?.is_none()

@@ -17,8 +17,8 @@ use crate::{
     session::Session,
 };
 
-/// How often `up` checks whether all tasks have ended. Their last lines arrive within this time.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The last lines of a task arrive within this time after its end.
+pub(super) const LAST_LINES: Duration = Duration::from_secs(1);
 /// The output of a terminal is printed after this many bytes, even without a line break.
 const LINE_BYTES_MAX: usize = 16 << 10;
 
@@ -33,6 +33,12 @@ pub(super) struct LogsArgs {
     /// Only show lines since this time: 2026-11-22T10:00:00Z, or 42m for 42 minutes ago
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
+    /// Only show lines before this time
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// Only show the lines of this replica
+    #[arg(long)]
+    index: Option<u64>,
     /// Show the time of each line
     #[arg(short, long)]
     timestamps: bool,
@@ -55,33 +61,32 @@ pub(super) async fn run(
     show(session, &Vec::from_iter(&services), args).await
 }
 
-/// Follows the logs until no task of these services runs, or until ^C.
-pub(super) async fn until_all_end(
+impl LogsArgs {
+    pub(super) fn following(since: jiff::Timestamp, timestamps: bool, no_log_prefix: bool) -> Self {
+        Self {
+            follow: true,
+            since: Some(since.to_string()),
+            timestamps,
+            no_log_prefix,
+            ..Self::default()
+        }
+    }
+}
+
+/// Follows the logs until `end` returns, or until ^C.
+pub(super) async fn until<T>(
     session: &mut Session,
     services: &[&Deployed],
-    since: jiff::Timestamp,
-) -> Result<(), CliError> {
-    let client = session.client.patient(CHECK_EVERY * 30);
+    args: &LogsArgs,
+    end: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
     let ending = async {
-        let mut has_ended_before = false;
-        loop {
-            let mut has_ended = true;
-            for service in services {
-                has_ended = has_ended && service.has_ended(&client).await?;
-            }
-            if has_ended & std::mem::replace(&mut has_ended_before, has_ended) {
-                return Ok(());
-            }
-            sleep(CHECK_EVERY).await;
-        }
-    };
-    let args = LogsArgs {
-        follow: true,
-        since: Some(since.to_string()),
-        ..LogsArgs::default()
+        let result = end.await;
+        sleep(LAST_LINES).await;
+        result
     };
     let showing = async {
-        show(session, services, &args).await?;
+        show(session, services, args).await?;
         pending().await
     };
     tokio::select! {
@@ -96,12 +101,13 @@ async fn show(
     services: &[&Deployed],
     args: &LogsArgs,
 ) -> Result<(), CliError> {
-    let since = args
-        .since
-        .as_ref()
-        .map(|text| moment::since_1970(text, (session.now)()))
-        .transpose()
-        .map_err(CliError::Usage)?;
+    let time = |text: &Option<String>| {
+        text.as_ref()
+            .map(|text| moment::since_1970(text, (session.now)()))
+            .transpose()
+            .map_err(CliError::Usage)
+    };
+    let (since, until) = (time(&args.since)?, time(&args.until)?);
     let (mut bodies, mut printers) = (Vec::new(), Vec::new());
     let width = services
         .iter()
@@ -124,6 +130,7 @@ async fn show(
             .with("follow", args.follow)
             .with("timestamps", args.timestamps)
             .maybe("since", since.as_ref())
+            .maybe("until", until.as_ref())
             .maybe("tail", args.tail.as_ref());
         let (index, body) = (printers.len(), session.client.stream(&target).await?);
         bodies.push(body.into_data_stream().map(move |data| (index, data)));
@@ -206,6 +213,9 @@ impl Printer<'_> {
     }
 
     fn print(&self, session: &mut Session, slot: u64, line: &[u8]) -> Result<(), CliError> {
+        if self.args.index.is_some_and(|index| index != slot) {
+            return Ok(());
+        }
         if !self.args.no_log_prefix {
             session.out.data(format!(
                 "{:<1$} | ",

@@ -1,8 +1,13 @@
-//! `shoal compose stop`, `start` and `restart`. A stopped service has no replicas, and a label remembers their number.
+//! `shoal compose stop`, `kill`, `start` and `restart`.
 
 use std::time::Duration;
 
-use shoal_api_types::objects::{Containers, Service, Task};
+use clap::Args;
+use futures_util::future::try_join_all;
+use shoal_api_types::{
+    apps::stopped,
+    objects::{Containers, Service, Task},
+};
 use shoal_client::{
     error::CliError,
     query::{Filters, Target},
@@ -11,27 +16,156 @@ use shoal_options::values::WriteArgs;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    cluster::Deployed,
-    draft::{CONSTRAINTS, Draft},
-    project::ProjectArgs,
-    travelling,
-    waiting::wait_for,
+    Selection,
+    cluster::{Cluster, Deployed},
+    containers::Running,
+    draft::Draft,
+    reading::ProjectArgs,
+    summary, travelling,
+    waiting::{POLL_EVERY, START, WaitArgs, wait_for},
 };
 use crate::{
-    StackPlan,
+    StackPlan, plan as forecast,
     registry::RegistryArgs,
+    revisions::Revisions,
     session::Session,
     stack::{Changes, Resolve},
     wait::Goal,
 };
 
-const STOPPED_LABEL: &str = "com.docker.stack.stopped";
-/// Stops a service that has no number of replicas.
-const NOWHERE: &str = "node.id==stopped";
 /// A container may take this much longer to stop than its grace period.
 const STOP_MARGIN: Duration = Duration::from_secs(90);
-const START_TIME_MAX: Duration = Duration::from_secs(600);
-pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
+
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(super) struct GraceArgs {
+    /// Kill containers that have not stopped after this time [default: their stop_grace_period]
+    #[arg(short, long, value_name = "SECONDS")]
+    timeout: Option<u32>,
+}
+
+/// How containers end.
+#[derive(Clone, Copy)]
+pub(super) enum Ending {
+    /// Their nodes stop them, as their specs say.
+    Usual,
+    Within(u32),
+    Killed,
+}
+
+impl GraceArgs {
+    pub(super) fn ending(self) -> Ending {
+        self.timeout.map_or(Ending::Usual, Ending::Within)
+    }
+}
+
+#[derive(Args, Debug)]
+pub(super) struct StopArgs {
+    #[command(flatten)]
+    grace: GraceArgs,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct KillArgs {
+    /// The signal
+    #[arg(short, long, default_value = "SIGKILL")]
+    signal: String,
+    /// Include services that the files no longer contain (the default)
+    #[arg(long)]
+    remove_orphans: bool,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct StartArgs {
+    #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct RestartArgs {
+    /// Don't restart the services that depend on the named ones with `restart: true`
+    #[arg(long)]
+    no_deps: bool,
+    #[command(flatten)]
+    stop: StopArgs,
+}
+
+/// Ends the containers of services if the user wants another grace period than their nodes would give them. The order for
+/// the services must follow at once: a node waits only a second before it replaces such a container.
+pub(super) async fn halt<'a>(
+    session: &Session,
+    services: impl IntoIterator<Item = &'a Deployed>,
+    ending: Ending,
+) -> Result<(), CliError> {
+    let (action, seconds) = match ending {
+        Ending::Usual => return Ok(()),
+        Ending::Within(seconds) => ("stop", seconds),
+        Ending::Killed => ("kill", 0),
+    };
+    let (all, client) = (
+        Running::of(session, services, None).await?,
+        session
+            .client
+            .patient(Duration::from_secs(seconds.into()) + STOP_MARGIN),
+    );
+    // If a container has ended or is out of reach, the order does the rest.
+    try_join_all(
+        all.iter()
+            .map(|one| client.try_post(one.target(action).with("t", seconds), None)),
+    )
+    .await
+    .map(drop)
+}
+
+pub(super) async fn stop_command(
+    session: &mut Session,
+    project: &str,
+    args: &StopArgs,
+    is_plan: bool,
+) -> Result<(), CliError> {
+    let services = Deployed::named(session, project, &args.only.services).await?;
+    if !is_plan {
+        return stop(session, &services, args.grace.ending()).await;
+    }
+    let changes = waves(&services)
+        .into_iter()
+        .flatten()
+        .map(|one| forecast::planned_change(Some(one.id()), Some(&stopped_spec(&one.object))));
+    forecast::show(session, changes.collect()).await
+}
+
+pub(super) async fn kill(
+    session: &mut Session,
+    project: &str,
+    args: &KillArgs,
+) -> Result<(), CliError> {
+    let services = Deployed::named(session, project, &args.only.services).await?;
+    if matches!(
+        args.signal.to_uppercase().trim_start_matches("SIG"),
+        "KILL" | "9"
+    ) {
+        return stop(session, &services, Ending::Killed).await;
+    }
+    let all = Running::of(session, &services, None).await?;
+    try_join_all(all.iter().map(|one| {
+        session
+            .client
+            .post(one.target("kill").with("signal", &args.signal), None)
+    }))
+    .await
+    .map(drop)
+}
+
+fn stopped_spec(service: &Service) -> serde_json::Value {
+    let mut spec = service.spec.json().clone();
+    stopped::set(&mut spec, true);
+    spec
+}
 
 /// The services in the order in which they stop: each wave before the services on which it depends.
 pub(super) fn waves(services: &[Deployed]) -> Vec<Vec<&Deployed>> {
@@ -99,15 +233,17 @@ pub(super) async fn until_stopped(
     Ok(())
 }
 
-pub(super) async fn stop(session: &mut Session, services: &[Deployed]) -> Result<(), CliError> {
+pub(super) async fn stop(
+    session: &mut Session,
+    services: &[Deployed],
+    ending: Ending,
+) -> Result<(), CliError> {
     for wave in waves(services) {
-        for service in wave
-            .iter()
-            .filter(|one| !one.spec.labels.contains_key(STOPPED_LABEL))
-        {
+        for service in wave.iter().filter(|one| !stopped::is_stopped(&one.spec)) {
             session
                 .out
                 .line(&format!("Stopping service {}", service.spec.name))?;
+            halt(session, [*service], ending).await?;
             // An update may have ended meanwhile, which changes the version.
             let now: Service = session
                 .client
@@ -117,90 +253,158 @@ pub(super) async fn stop(session: &mut Session, services: &[Deployed]) -> Result
                         .with("as-written", true),
                 )
                 .await?;
-            let mut draft = Draft::new((service.name.clone(), now.spec.json().clone()));
-            draft.json["Labels"][STOPPED_LABEL] = service.spec.mode.slots().to_string().into();
-            match service.spec.mode.replicated {
-                Some(_) => draft.json["Mode"]["Replicated"]["Replicas"] = 0.into(),
-                None => draft.change(CONSTRAINTS, |all| all.push(NOWHERE.into())),
-            }
             session
                 .client
                 .post(
                     Target::update("/services", &now, WriteArgs::default()),
-                    Some(&draft.json),
+                    Some(&stopped_spec(&now)),
                 )
                 .await?;
         }
         until_stopped(session, &wave).await?;
     }
+    match services.first().and_then(|one| one.spec.stack()) {
+        Some(project) => until_scaled_down(session, project).await,
+        None => Ok(()),
+    }
+}
+
+/// Waits until this agent has heard of the end of the tasks that a project no longer has, so that the next command does not list them.
+pub(super) async fn until_scaled_down(session: &Session, project: &str) -> Result<(), CliError> {
+    let began = Instant::now();
+    for service in Deployed::named(session, project, &[]).await? {
+        let (spec, limit) = (
+            &service.spec,
+            service
+                .spec
+                .container()
+                .stop_grace()
+                .saturating_add(STOP_MARGIN),
+        );
+        let is_surplus = |task: &Task| {
+            stopped::is_stopped(spec)
+                || (spec.mode.replicated.is_some() && task.slot > Some(spec.mode.slots()))
+        };
+        while began.elapsed() < limit {
+            let mut tasks = service.running(&session.client, None).await?;
+            tasks.retain(is_surplus);
+            if tasks.is_empty() {
+                break;
+            }
+            let cluster = Cluster::fetch(&session.client).await?;
+            if !tasks.iter().any(|task| {
+                cluster
+                    .node(&task.node_id)
+                    .is_some_and(|node| node.status.state == "ready")
+            }) {
+                break;
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
     Ok(())
 }
 
-/// Whether a service would not run now unless its tasks are replaced: they have ended, or a machine has refused them.
+/// Whether a service needs tasks that can be told from its last ones: it is stopped, they have ended, or a machine has refused them.
 pub(super) async fn needs_new_tasks(
     session: &Session,
     service: &Deployed,
 ) -> Result<bool, CliError> {
     let tasks = service.tasks(&session.client).await?;
     let is_idle = |task: &Task| super::cluster::has_ended(task) || task.status.state == "pending";
-    Ok(!service.spec.mode.is_job() && !tasks.is_empty() && tasks.iter().all(is_idle))
+    Ok(!service.spec.mode.is_job()
+        && (stopped::is_stopped(&service.spec) || (!tasks.is_empty() && tasks.iter().all(is_idle))))
 }
 
-/// Starts services with the specs that they have, and the present contents of the files that travel with them.
-/// `restarts`: whether running tasks are replaced, too.
 pub(super) async fn start(
     session: &mut Session,
     project: &ProjectArgs,
-    names: Vec<String>,
-    restarts: bool,
+    args: StartArgs,
 ) -> Result<(), CliError> {
-    let (name, project) = project.read_if_needed(&names)?;
-    if Deployed::named(session, &name, &names).await?.is_empty() {
+    renew(
+        session,
+        project,
+        &args.only.services,
+        None,
+        args.wait.goal(),
+    )
+    .await
+}
+
+pub(super) async fn restart(
+    session: &mut Session,
+    project: &ProjectArgs,
+    args: RestartArgs,
+) -> Result<(), CliError> {
+    renew(
+        session,
+        project,
+        &args.stop.only.services,
+        Some(&args),
+        START,
+    )
+    .await
+}
+
+/// Starts services with the specs that they have, and the present contents of the files that travel with them. With
+/// `restart`, running tasks are replaced, too.
+async fn renew(
+    session: &mut Session,
+    args: &ProjectArgs,
+    names: &[String],
+    restart: Option<&RestartArgs>,
+    (goal, limit): (Goal, Duration),
+) -> Result<(), CliError> {
+    let (name, project) = args.read_if_needed(session, names).await?;
+    if Deployed::named(session, &name, names).await?.is_empty() {
         return Err(CliError::failed(format!(
             "project {name} has no services in the cluster: use shoal compose up -d"
         )));
     }
-    let is_chosen =
-        |service: &String| {
-            names.is_empty()
-                || names.contains(service)
-                || project.as_ref().is_some_and(|project| match restarts {
-                    true => project.loaded.origins.get(service).is_some_and(|one| {
-                        names.iter().any(|name| one.restarts_with.contains(name))
-                    }),
-                    false => project.selected(&names, true).contains(service.as_str()),
-                })
-        };
-    let (mut plan, mut existing) = (StackPlan::default(), Vec::new());
-    for service in Deployed::named(session, &name, &[]).await? {
-        let stopped = service
-            .spec
-            .labels
-            .get(STOPPED_LABEL)
-            .and_then(|replicas| replicas.parse::<u64>().ok());
-        if !is_chosen(&service.name)
-            || !(restarts || stopped.is_some() || needs_new_tasks(session, &service).await?)
-        {
-            continue;
-        }
-        let mut draft = Draft::new((service.name, service.object.spec.json().clone()));
-        draft.force_update(&service.spec);
-        draft.json["Labels"]
-            .as_object_mut()
-            .map(|labels| labels.remove(STOPPED_LABEL));
-        match (stopped, service.spec.mode.replicated) {
-            (Some(replicas), Some(_)) => {
-                draft.json["Mode"]["Replicated"]["Replicas"] = replicas.into()
-            }
-            (Some(_), None) => draft.change(CONSTRAINTS, |all| all.retain(|one| one != NOWHERE)),
-            (None, _) => {}
-        }
-        project
-            .iter()
-            .try_for_each(|project| travelling::refresh(project, &mut draft, &mut plan.files))?;
-        plan.services.push(draft.finish());
-        existing.push(service.object);
+    let is_chosen = |service: &String| {
+        names.is_empty()
+            || names.contains(service)
+            || project.as_ref().is_some_and(|project| match restart {
+                Some(restart) => {
+                    !restart.no_deps
+                        && project.loaded.origins.get(service).is_some_and(|one| {
+                            names.iter().any(|name| one.restarts_with.contains(name))
+                        })
+                }
+                None => project.selected(names, true).contains(service.as_str()),
+            })
+    };
+    let (revisions, mut folder) = (
+        Revisions::of(session, &name).await?,
+        project.as_ref().filter(|one| !one.is_stored()),
+    );
+    if folder
+        .take_if(|one| revisions.is_shared() && !revisions.is_known_to(one.folder()))
+        .is_some()
+    {
+        session.out.note("warning: this folder is outdated, so its files are not used. To get the newer ones: shoal compose checkout")?;
     }
+    let (mut plan, mut chosen) = (StackPlan::default(), Vec::new());
+    for service in Deployed::named(session, &name, &[])
+        .await?
+        .into_iter()
+        .filter(|one| is_chosen(&one.name))
+    {
+        if restart.is_some()
+            || stopped::is_stopped(&service.spec)
+            || needs_new_tasks(session, &service).await?
+        {
+            let mut draft = Draft::new((service.name.clone(), service.object.spec.json().clone()));
+            draft.force_update(&service.spec);
+            stopped::set(&mut draft.json, false);
+            folder.iter().try_for_each(|project| {
+                travelling::refresh(project, &mut draft, &mut plan.files)
+            })?;
+            plan.services.push(draft.finish());
+            chosen.push(service);
+        }
+    }
+    let existing = Deployed::objects(&chosen);
     let changes = Changes::of(
         session,
         &name,
@@ -210,6 +414,21 @@ pub(super) async fn start(
         (RegistryArgs::default(), Resolve::Never),
     )
     .await?;
+    if args.dry_run {
+        return forecast::show(session, changes.planned()).await;
+    }
+    halt(
+        session,
+        &chosen,
+        restart.map_or(Ending::Usual, |restart| restart.stop.grace.ending()),
+    )
+    .await?;
     let ids = changes.make(session, WriteArgs::default()).await?;
-    wait_for(session, ids, &existing, Goal::Started, START_TIME_MAX).await
+    if let Some(project) = folder
+        && Cluster::fetch(&session.client).await?.is_local
+    {
+        travelling::watch(session, project).await?;
+    }
+    wait_for(session, ids, &existing, goal, limit).await?;
+    summary::warn(session, &name).await
 }

@@ -15,7 +15,10 @@ use shoal_compose::ANONYMOUS_LABEL;
 use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::duration_text};
 
 use super::cluster::{Cluster, Deployed, has_ended, status};
-use crate::{format::table::align, session::Session};
+use crate::{
+    format::{table::align, words::harmless},
+    session::Session,
+};
 
 /// The maximum number of ports that are listed for one service.
 const PORTS_MAX: usize = 12;
@@ -38,22 +41,13 @@ impl Data<'_> {
     /// Its line in the list of data.
     fn place(&self, cluster: &Cluster) -> String {
         let (title, node) = (&self.title, cluster.name_of(&self.home));
-        match self.outdated(cluster) {
-            Some(_) => format!(
+        match self.is_folder && self.home != self.own_node {
+            true => format!(
                 "  volume {}\ton {node}, in place of {title}",
                 self.mount.source
             ),
-            None => format!("  {title}\ton {node}"),
+            false => format!("  {title}\ton {node}"),
         }
-    }
-
-    /// A warning if the files in the folder are not the ones that the app uses.
-    pub(super) fn outdated(&self, cluster: &Cluster) -> Option<String> {
-        let (there, here) = (cluster.name_of(&self.home), cluster.name_of(&self.own_node));
-        (self.is_folder && self.home != self.own_node).then(|| format!(
-            "warning: {} on {here} is outdated: the current data is on {there}. To replace the folder with it: shoal volume move {} 1 {here}",
-            self.title, self.service.spec.name
-        ))
     }
 }
 
@@ -112,20 +106,15 @@ pub(super) fn data<'a>(services: &'a [Deployed], cluster: &Cluster) -> Vec<Data<
     all
 }
 
-/// Warns about each folder whose data has moved.
-pub(super) fn warn_of_outdated(
-    session: &mut Session,
-    data: &[Data<'_>],
-    cluster: &Cluster,
-) -> Result<(), CliError> {
-    let warnings = BTreeMap::from_iter(
-        data.iter()
-            .rev()
-            .filter_map(|one| Some((&one.title, one.outdated(cluster)?))),
-    );
-    warnings
-        .values()
-        .try_for_each(|warning| session.out.note(warning))
+/// Warns about the folders and files of a project that are not what they seem.
+pub(super) async fn warn(session: &mut Session, project: &str) -> Result<(), CliError> {
+    // The command itself says what is wrong with the agent.
+    let apps = crate::status::fetch(session).await.unwrap_or_default().apps;
+    let mut warnings = apps
+        .iter()
+        .filter(|app| app.name == project)
+        .flat_map(|app| &app.warnings);
+    warnings.try_for_each(|warning| session.out.note(&format!("warning: {}", harmless(warning))))
 }
 
 /// The published ports of a service, each with an address on which it listens. `anywhere` stands for all addresses.
@@ -368,7 +357,7 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
         ))?;
     }
     crate::recover::warn(session, &overview)?;
-    warn_of_outdated(session, &data, &cluster)
+    warn(session, project).await
 }
 
 /// Says what copies cost, and what they leave out.
@@ -387,7 +376,7 @@ async fn print_limits(
                 && !one.spec.is_per_zone()
         })
     {
-        session.out.line(&format!("Without a majority of the machines, the app stops, so that it never runs twice. To go on alone then: shoal recover {project} --force"))?;
+        session.out.line(&format!("Without a majority of the machines, the app stops, so that it never runs twice. To go on alone then, an admin types: shoal recover {project} --force"))?;
     }
     let protection: Protection = session.client.get("/shoal/v1/protection").await?;
     for left_out in protection.left_out.iter().filter(|one| {

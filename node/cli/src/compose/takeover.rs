@@ -9,7 +9,11 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use shoal_api_types::objects::{Container, Network, spec};
+pub(super) use shoal_api_types::apps::PROJECT_LABEL;
+use shoal_api_types::{
+    apps::SERVICE_LABEL,
+    objects::{Container, Network, spec},
+};
 use shoal_client::{
     error::CliError,
     query::{Filters, Target},
@@ -23,8 +27,8 @@ use super::{
 };
 use crate::{StackPlan, format::words::harmless, session::Session};
 
-pub(super) const PROJECT_LABEL: &str = "com.docker.compose.project";
-const SERVICE_LABEL: &str = "com.docker.compose.service";
+/// Compose's containers have this ending while the tasks have their names.
+const PARKED: &str = ".before-shoal";
 /// How long the engine may take to stop a container.
 const STOP_TIME_MAX: Duration = Duration::from_secs(3_600);
 
@@ -159,6 +163,29 @@ impl Takeover {
         Ok(())
     }
 
+    /// Gives the containers their names back, once those of the tasks are gone.
+    pub(super) async fn give_back(&self, session: &mut Session) -> Result<(), CliError> {
+        for (container, name) in self
+            .containers
+            .iter()
+            .filter_map(|one| Some((one, one.name().strip_suffix(PARKED)?)))
+        {
+            let target = Target::new("/containers")
+                .segment(&container.id)
+                .segment("rename")
+                .with("name", name);
+            if let Err(error) =
+                super::waiting::once_free(async || session.client.post(&target, None).await).await
+            {
+                session.out.note(&format!(
+                    "warning: container {} keeps this name: {error}",
+                    name_of(container)
+                ))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Stops the containers for good, and frees the subnets that the stack needs.
     pub(super) async fn stop(
         &self,
@@ -188,6 +215,15 @@ impl Takeover {
                     .out
                     .note(&format!("Stopping container {}", name_of(container)))?;
                 client.post(target("stop"), None).await?;
+            }
+            if !container.name().ends_with(PARKED) {
+                // If this fails, the task says that its name is taken.
+                let _ = client
+                    .try_post(
+                        target("rename").with("name", container.name().to_owned() + PARKED),
+                        None,
+                    )
+                    .await?;
             }
         }
         let needs_subnet = |network: &&Network| {

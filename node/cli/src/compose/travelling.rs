@@ -3,16 +3,17 @@
 use std::path::Path;
 
 use serde_json::json;
-use shoal_api_types::bundle;
+use shoal_api_types::{apps::edit::MountSource, bundle};
 use shoal_client::error::CliError;
 use shoal_compose::volume_name;
 use shoal_scheduler::spec::{FileReference, Mount, MountType, ServiceSpec};
 
 use super::{
+    cluster::Deployed,
     draft::{Draft, MOUNTS, SECRETS},
-    project::Project,
+    project::{Project, key},
 };
-use crate::{FilePlan, stack::in_memory};
+use crate::{FilePlan, session::Session, stack::in_memory};
 
 /// Replaces a bind mount by a secret with its files. Returns false if the files can't travel.
 pub(super) fn replace(
@@ -25,15 +26,25 @@ pub(super) fn replace(
     let Ok(relative) = source.strip_prefix(project.folder()) else {
         return Ok(false);
     };
-    let real = source.canonicalize().ok().filter(|real| {
-        project
-            .folder()
-            .canonicalize()
-            .is_ok_and(|top| real.starts_with(top))
-    });
-    let Some(value) = real.and_then(|real| bundle::pack(&real)) else {
-        return Ok(false);
+    let is_inside = || {
+        source.canonicalize().is_ok_and(|real| {
+            project
+                .folder()
+                .canonicalize()
+                .is_ok_and(|top| real.starts_with(top))
+        })
     };
+    let value = (project.is_stored() || is_inside())
+        .then(|| project.bundle(source))
+        .flatten();
+    // Without a value, the secret that the cluster has stays.
+    if value.is_none() && !project.has_left_out(source) {
+        return Ok(false);
+    }
+    project.travelling.borrow_mut().insert(
+        (draft.name.clone(), mount.target.clone()),
+        relative.to_owned(),
+    );
     let name = volume_name(
         &format!("{:.28}", project.name()),
         &format!("{}/{}", project.name(), relative.display()),
@@ -57,7 +68,11 @@ pub(super) fn replace(
         files.push(FilePlan {
             is_secret: true,
             name,
-            file: Some(in_memory(&value).map_err(CliError::Failed)?),
+            file: value
+                .as_deref()
+                .map(in_memory)
+                .transpose()
+                .map_err(CliError::Failed)?,
             labels: vec![(
                 ServiceSpec::STACK_LABEL.to_owned(),
                 project.name().to_owned(),
@@ -99,18 +114,99 @@ pub(super) fn refresh(
     Ok(())
 }
 
-/// Packs the secrets and configs that are empty or folders. Compose allows both.
-pub(super) fn pack_unusual(drafts: &mut [Draft], files: &mut [FilePlan]) -> Result<(), CliError> {
+/// Lets the agent watch the sources of the mounts that travel, so that edits reach the containers. It must run on this machine.
+pub(super) async fn watch(session: &Session, project: &Project) -> Result<(), CliError> {
+    let (paths, mut sources) = (project.travelling.borrow().clone(), Vec::new());
+    if paths.is_empty() || project.is_stored() {
+        return Ok(());
+    }
+    for service in Deployed::named(session, project.name(), &[]).await? {
+        for secret in &service.spec.container().secrets {
+            if let Some(path) = secret
+                .file()
+                .and_then(|file| paths.get(&(service.name.clone(), file.name.clone())))
+                && let Ok(real_path) = project.folder().join(path).canonicalize()
+            {
+                let mut source = MountSource::default();
+                (source.project, source.secret) =
+                    (project.name().to_owned(), secret.secret_id.clone());
+                (source.path, source.real_path) = (path.clone(), real_path);
+                sources.extend((!sources.contains(&source)).then_some(source));
+            }
+        }
+    }
+    // An older agent refuses, and so does any if the user is no admin.
+    session
+        .client
+        .try_post(
+            "/shoal/v1/edits",
+            serde_json::to_value(sources).ok().as_ref(),
+        )
+        .await
+        .map(drop)
+}
+
+/// Adds the file of a secret or config to the project's, or takes it from there. Returns its bundle if it is empty or a
+/// folder. Compose allows both.
+fn read(project: &Project, file: &mut FilePlan) -> Result<Option<Vec<u8>>, CliError> {
+    if let Some(value) = project
+        .loaded
+        .values
+        .get(&(file.is_secret, file.name.clone()))
+    {
+        return Ok(value.is_empty().then(bundle::empty_file));
+    }
+    let Some(path) = file.file.clone() else {
+        return Ok(None);
+    };
+    let packed = if path == Path::new("/dev/null") {
+        Some(bundle::empty_file())
+    } else {
+        project.bundle(&path)
+    };
+    match packed
+        .as_ref()
+        .and_then(|packed| bundle::contents(packed).ok()?.remove(Path::new("")))
+    {
+        Some(None) => return Ok(packed),
+        Some(Some(value)) if value.is_empty() => return Ok(Some(bundle::empty_file())),
+        Some(Some(value)) => file.file = Some(in_memory(&value).map_err(CliError::Failed)?),
+        None if !project.is_stored() => drop(
+            project
+                .files
+                .borrow_mut()
+                .left_out
+                .insert(key(project.folder(), &path)),
+        ),
+        None if project.has_left_out(&path) => file.file = None,
+        None => {
+            return Err(CliError::failed(format!(
+                "{} is not among the files that the cluster keeps. Type `up` in a folder that has it",
+                path.display()
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// Reads the secrets and configs.
+pub(super) fn read_all(
+    project: &Project,
+    drafts: &mut [Draft],
+    files: &mut [FilePlan],
+) -> Result<(), CliError> {
     for file in files {
-        let value = file
-            .file
-            .as_deref()
-            .and_then(|path| match path.metadata().ok()? {
-                found if found.is_dir() => bundle::pack(path),
-                found => (found.len() == 0 && (found.is_file() || path == Path::new("/dev/null")))
-                    .then(bundle::empty_file),
-            });
-        let Some(value) = value else { continue };
+        let (path, value) = (file.file.clone(), read(project, file)?);
+        if let Some(path) = path.filter(|_| !project.is_stored() && is_confined(file, drafts)) {
+            let (mut stored, path) = (project.files.borrow_mut(), key(project.folder(), &path));
+            // An empty file or a folder needs its bundle.
+            if value.is_none() && stored.bundles.remove(&path).is_some() {
+                stored.left_out.insert(path);
+            }
+        }
+        let Some(value) = value else {
+            continue;
+        };
         file.file = Some(in_memory(&value).map_err(CliError::Failed)?);
         for draft in &mut *drafts {
             let container = draft.spec().task_template.container_spec;
@@ -121,6 +217,23 @@ pub(super) fn pack_unusual(drafts: &mut [Draft], files: &mut [FilePlan]) -> Resu
         }
     }
     Ok(())
+}
+
+/// Whether constraints keep a secret away from some machines. These could open the stored files.
+fn is_confined(file: &FilePlan, drafts: &[Draft]) -> bool {
+    let mut users = drafts
+        .iter()
+        .map(Draft::spec)
+        .filter(|spec| {
+            spec.container()
+                .secrets
+                .iter()
+                .any(|one| one.name() == file.name)
+        })
+        .peekable();
+    file.is_secret
+        && users.peek().is_some()
+        && users.all(|spec| !spec.task_template.placement.constraints.is_empty())
 }
 
 fn targets(references: &[impl FileReference], name: &str, folder: &str) -> Vec<String> {

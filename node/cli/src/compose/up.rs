@@ -1,270 +1,254 @@
-//! `shoal compose up`: deploys a project, and waits until its containers have started.
+//! `shoal compose up`, `create` and `scale`.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use clap::Args;
-use shoal_api_types::objects::Network;
-use shoal_client::{error::CliError, query::Target};
-use shoal_options::values::{WriteArgs, span};
+use shoal_client::{client::AgentClient, error::CliError};
 
 use super::{
     Selection,
-    cluster::{Cluster, Deployed},
-    copies::{CopiesArgs, ProjectCopies},
-    coverage::Coverage,
-    draft::Draft,
-    folders::Folders,
-    images::{self, ImageArgs},
-    logs,
-    project::{Project, ProjectArgs},
+    cluster::{Deployed, exit_status, has_ended},
+    deploying::{DeployArgs, Deployment},
+    docker,
+    logs::{self, LogsArgs},
+    planning,
+    reading::ProjectArgs,
     stopping, summary,
-    takeover::Takeover,
-    travelling,
-    waiting::wait_for,
+    waiting::{START, WaitArgs},
 };
-use crate::{
-    StackPlan, plan as forecast,
-    question::confirm,
-    registry::RegistryArgs,
-    session::Session,
-    stack::{Changes, Resolve, show_switch},
-    wait::Goal,
-};
+use crate::session::Session;
+
+/// The status of a program that SIGTERM has ended.
+const TERMINATED: i64 = 143;
 
 #[derive(Args, Debug)]
 pub(super) struct UpArgs {
     /// Return when the containers have started. Otherwise, show their logs, and stop them at ^C
     #[arg(short, long)]
     detach: bool,
-    /// Return when all services run and are healthy, and fail if some are not
-    #[arg(long)]
-    wait: bool,
-    /// Stop waiting after this time
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = seconds_or_span)]
-    wait_timeout: Duration,
-    /// Only show which tasks would start, stop and move
-    #[arg(long)]
-    plan: bool,
-    /// Remove services of the project that the files no longer contain
-    #[arg(long)]
-    remove_orphans: bool,
-    /// Replace the tasks, even if nothing has changed
-    #[arg(long)]
-    force_recreate: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
     /// Don't start the services on which the named ones depend
     #[arg(long)]
     no_deps: bool,
-    /// Don't ask before taking the app over from Docker Compose or from `stack deploy`
-    #[arg(short, long)]
-    yes: bool,
+    /// Only create the services
+    #[arg(long)]
+    no_start: bool,
     #[command(flatten)]
-    images: ImageArgs,
+    deploy: DeployArgs,
     #[command(flatten)]
-    copies: CopiesArgs,
-    #[command(flatten)]
-    registry: RegistryArgs,
-    /// Don't give the cluster the credentials of your `docker login`. On one of its machines, it gets them by default
-    #[arg(long, conflicts_with = "with_registry_auth")]
-    no_registry_auth: bool,
-    #[command(flatten)]
-    undo: crate::undo::UndoArgs,
-    #[command(flatten)]
-    write: WriteArgs,
+    attach: AttachArgs,
+    /// Show the time of each line of the logs
+    #[arg(long)]
+    timestamps: bool,
+    /// Show the logs without the names of services
+    #[arg(long)]
+    no_log_prefix: bool,
+    /// Don't use colours (the default)
+    #[arg(long)]
+    no_color: bool,
     #[command(flatten)]
     only: Selection,
 }
 
-fn seconds_or_span(text: &str) -> Result<Duration, String> {
-    text.parse()
-        .map(Duration::from_secs)
-        .or_else(|_| span(text))
+#[derive(Args, Debug)]
+#[group(conflicts_with_all = ["wait", "detach"])]
+struct AttachArgs {
+    /// Stop all services when a container ends
+    #[arg(long)]
+    abort_on_container_exit: bool,
+    /// Stop all services when a container fails
+    #[arg(long, conflicts_with = "abort_on_container_exit")]
+    abort_on_container_failure: bool,
+    /// Stop all services when a container ends, and exit with the status of this service
+    #[arg(long, value_name = "SERVICE")]
+    exit_code_from: Option<String>,
+    /// Only show the log of this service; may be repeated
+    #[arg(long, value_name = "SERVICE")]
+    attach: Vec<String>,
+    /// Don't show the log of this service; may be repeated
+    #[arg(long, value_name = "SERVICE")]
+    no_attach: Vec<String>,
+    /// Also show the logs of the services on which the named ones depend (the default)
+    #[arg(long, conflicts_with = "attach")]
+    attach_dependencies: bool,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct CreateArgs {
+    #[command(flatten)]
+    deploy: DeployArgs,
+    #[command(flatten)]
+    only: Selection,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct ScaleArgs {
+    /// Don't start the services on which the named ones depend
+    #[arg(long)]
+    no_deps: bool,
+    /// Don't ask before undoing newer files
+    #[arg(short, long)]
+    yes: bool,
+    /// A service and its number of replicas
+    #[arg(required = true, value_name = "SERVICE=COUNT", value_parser = planning::replicas)]
+    replicas: Vec<(String, u64)>,
 }
 
 pub(super) async fn run(
     session: &mut Session,
     project: &ProjectArgs,
-    args: UpArgs,
+    mut args: UpArgs,
 ) -> Result<(), CliError> {
-    let project = project.load(session, &args.only.services)?;
-    let selected = project.selected(&args.only.services, !args.no_deps);
-    if args.copies.are_given() && !args.only.services.is_empty() {
-        return Err(CliError::usage(
-            "the options for copies are for the whole project: name no service",
-        ));
-    }
-    if selected.is_empty() {
-        return Err(CliError::failed(
-            "all services have profiles: choose one with --profile",
-        ));
-    }
-    let copies = ProjectCopies::stored(session, project.name()).await?.with(
-        &args.copies,
-        args.copies.are_given() && crate::recover::overview(session).await?.can_copy_together,
-    )?;
-    if !args.plan {
-        images::provide(session, &project, &selected, &args.images).await?;
-    }
-    let deployed = Deployed::named(session, project.name(), &[]).await?;
-    let takeover = Takeover::find(session, project.name()).await;
-    let cluster = Cluster::fetch(&session.client).await?;
-    let plan = plan(
-        session,
-        &project,
-        &selected,
-        (&cluster, &deployed, &takeover, &copies),
-        &args,
-    )
-    .await?;
-    let is_orphan = |one: &&Deployed| !project.has(&one.name) && one.spec.served_volume().is_none();
-    for orphan in deployed
+    args.deploy.plan |= project.dry_run;
+    let named = &args.only.services;
+    let project = &project.load(session, named).await?;
+    let selected = project.selected(named, !args.no_deps);
+    if let Some(name) = args
+        .attach
+        .exit_code_from
         .iter()
-        .filter(is_orphan)
-        .filter(|_| !args.remove_orphans)
+        .chain(&args.attach.attach)
+        .find(|name| !selected.contains(name.as_str()))
     {
-        session.out.note(&format!(
-            "warning: the files no longer contain service {}. To remove it, add --remove-orphans",
-            orphan.name
-        ))?;
+        return Err(CliError::failed(format!(
+            "no such service among those that would start: {name}"
+        )));
     }
-    let existing = deployed.iter().filter(|one| {
-        selected.contains(one.name.as_str()) || (args.remove_orphans && is_orphan(one))
-    });
-    let existing = Vec::from_iter(existing.map(|one| one.object.clone()));
-    let changes = Changes::of(
-        session,
-        project.name(),
-        &plan,
-        &existing,
-        true,
-        (
-            args.registry
-                .implied(cluster.is_local && !args.no_registry_auth),
-            Resolve::Missing,
-        ),
-    )
-    .await?;
-    let (is_switch, announcement) = (
-        show_switch(session, &plan.services, &existing)?,
-        takeover.announcement(),
-    );
-    announcement
-        .iter()
-        .try_for_each(|text| session.out.note(text))?;
-    if args.plan {
-        return forecast::show(session, changes.planned()).await;
-    }
-    forecast::check(session, changes.planned()).await?;
-    confirm(
-        session,
-        "Take the app over?",
-        args.yes || !(is_switch || announcement.is_some()),
-    )?;
-    if changes.is_update() {
-        let all = Deployed::objects(&deployed);
-        args.undo
-            .prepare(session, project.name(), &all, true)
-            .await?;
-    }
-    copies.store(session).await?;
-    takeover.stop(session, &plan).await?;
-    let began = (session.now)();
-    let ids = changes.make(session, args.write).await?;
-    if deployed.is_empty() {
-        let started = Deployed::named(session, project.name(), &[]).await?;
-        crate::undo::forget_restart(session, project.name(), &Deployed::objects(&started)).await;
-    }
-    let goal = if args.wait {
-        Goal::RunningOrComplete
-    } else {
-        Goal::Started
-    };
-    wait_for(session, ids, &existing, goal, args.wait_timeout).await?;
-    summary::print(session, project.name()).await?;
-    match args.detach || args.wait {
-        true => Ok(()),
-        false => attend(session, &project, &selected, began).await,
-    }
-}
-
-/// The stack with the selected services. Folders and homes depend on all services, so that they are the same for any
-/// selection.
-async fn plan(
-    session: &mut Session,
-    project: &Project,
-    selected: &BTreeSet<&str>,
-    (cluster, deployed, takeover, copies): (&Cluster, &[Deployed], &Takeover, &ProjectCopies),
-    args: &UpArgs,
-) -> Result<StackPlan, CliError> {
-    let mut plan = StackPlan::of(&project.loaded).map_err(CliError::Failed)?;
-    let mut drafts = Vec::from_iter(plan.services.drain(..).map(Draft::new));
-    for draft in &mut drafts {
-        let now = deployed.iter().find(|one| one.name == draft.name);
-        images::add_volumes(session, project, draft, now).await?;
-        let is_named = args.only.services.is_empty() || args.only.services.contains(&draft.name);
-        if let Some(now) = now
-            && ((args.force_recreate && is_named)
-                || stopping::needs_new_tasks(session, now).await?)
-        {
-            draft.force_update(&now.spec);
-        }
-    }
-    takeover.keep_anonymous_volumes(&mut drafts, deployed);
-    travelling::pack_unusual(&mut drafts, &mut plan.files)?;
-    let folders = Folders {
+    let deployment = Deployment {
         project,
-        deployed,
-        copies,
-        cluster,
+        args: &args.deploy,
+        named,
+        selected,
+        goal: (!args.no_start).then(|| args.wait.goal()),
     };
-    let mut coverage = Coverage::fetch(session, project.name(), cluster, copies).await?;
-    folders.assign(&mut drafts, &mut plan.files, &mut coverage)?;
-    for warning in coverage.warnings {
-        session.out.note(&warning)?;
+    let Some(began) = deployment.run(session).await?.filter(|_| !args.no_start) else {
+        return summary::warn(session, project.name()).await;
+    };
+    summary::print(session, project.name()).await?;
+    if args.detach || args.wait.wait {
+        return Ok(());
     }
-    folders.choose_homes(session, &mut drafts).await?;
-    for warning in copies.apply(&mut drafts, folders.cluster) {
-        session.out.note(&warning)?;
-    }
-    let chosen = drafts
-        .into_iter()
-        .filter(|draft| selected.contains(draft.name.as_str()));
-    plan.services = chosen.map(Draft::finish).collect();
-    // As with Compose, projects that give a network the same name share it.
-    for (name, spec) in plan
-        .networks
-        .iter_mut()
-        .filter(|(name, _)| !name.starts_with(&format!("{}_", project.name())))
-    {
-        let found: Option<Network> = session
-            .client
-            .find(
-                Target::new("/networks")
-                    .segment(name)
-                    .with("scope", "swarm"),
-            )
-            .await?;
-        spec.take_if(|_| found.is_some_and(|found| found.name == *name));
-    }
-    Ok(plan)
+    attend(session, &deployment, &args, began).await
 }
 
-/// Shows the logs until all tasks have ended. At ^C, stops the services.
+pub(super) async fn create(
+    session: &mut Session,
+    project: &ProjectArgs,
+    mut args: CreateArgs,
+) -> Result<(), CliError> {
+    args.deploy.plan |= project.dry_run;
+    let named = &args.only.services;
+    let project = &project.load(session, named).await?;
+    Deployment {
+        project,
+        args: &args.deploy,
+        named,
+        selected: project.selected(named, true),
+        goal: None,
+    }
+    .run(session)
+    .await?;
+    summary::warn(session, project.name()).await
+}
+
+pub(super) async fn scale(
+    session: &mut Session,
+    project: &ProjectArgs,
+    args: ScaleArgs,
+) -> Result<(), CliError> {
+    let (named, mut deploy) = (
+        &Vec::from_iter(args.replicas.iter().map(|(name, _)| name.clone())),
+        DeployArgs::implied(args.yes),
+    );
+    (deploy.plan, deploy.recreate.scale) = (project.dry_run, args.replicas);
+    let project = &project.load(session, named).await?;
+    Deployment {
+        project,
+        args: &deploy,
+        named,
+        selected: project.selected(named, !args.no_deps),
+        goal: Some(START),
+    }
+    .run(session)
+    .await?;
+    summary::warn(session, project.name()).await
+}
+
+/// Shows the logs until all tasks have ended. At ^C, or when the options say so, stops the services.
 async fn attend(
     session: &mut Session,
-    project: &Project,
-    selected: &BTreeSet<&str>,
+    deployment: &Deployment<'_>,
+    args: &UpArgs,
     since: jiff::Timestamp,
 ) -> Result<(), CliError> {
-    let names = Vec::from_iter(selected.iter().map(|name| (*name).to_owned()));
+    let (project, attach) = (deployment.project, &args.attach);
+    let names = Vec::from_iter(deployment.selected.iter().map(|name| (*name).to_owned()));
     let services = Deployed::named(session, project.name(), &names).await?;
-    let shown = Vec::from_iter(
-        services
-            .iter()
-            .filter(|one| project.loaded.origins[&one.name].is_attached),
+    let shown = Vec::from_iter(services.iter().filter(|Deployed { name, .. }| {
+        !attach.no_attach.contains(name)
+            && (attach.attach.contains(name)
+                || (attach.attach.is_empty() && project.loaded.origins[name].is_attached))
+    }));
+    let (client, options) = (
+        AgentClient::new(session.client.address().clone()),
+        LogsArgs::following(since, args.timestamps, args.no_log_prefix),
     );
-    let ended = logs::until_all_end(session, &shown, since).await;
-    if matches!(ended, Err(CliError::Interrupted(_))) {
-        stopping::stop(session, &services).await?;
+    let ended = logs::until(
+        session,
+        &shown,
+        &options,
+        attach.end(&client, &services, &shown),
+    )
+    .await;
+    if matches!(ended, Err(CliError::Interrupted(_)) | Ok(Some(_))) {
+        stopping::stop(session, &services, args.deploy.grace.ending()).await?;
     }
-    ended
+    docker::exit_with(ended?.unwrap_or(0))
+}
+
+impl AttachArgs {
+    /// Waits until the shown services have ended. Returns earlier, with an exit status, if all should stop.
+    async fn end(
+        &self,
+        client: &AgentClient,
+        services: &[Deployed],
+        shown: &[&Deployed],
+    ) -> Result<Option<i64>, CliError> {
+        let at_any_end = !self.abort_on_container_failure
+            && (self.abort_on_container_exit || self.exit_code_from.is_some());
+        let mut has_ended_before = false;
+        loop {
+            let (mut statuses, mut live) = (Vec::new(), BTreeSet::new());
+            for service in services {
+                let tasks = service.tasks(client).await?;
+                statuses.extend(
+                    tasks
+                        .iter()
+                        .filter_map(|task| Some((&service.name, exit_status(task)?))),
+                );
+                live.extend(
+                    (tasks.is_empty() || !tasks.iter().all(has_ended)).then_some(&service.name),
+                );
+            }
+            if let Some((_, first)) = statuses
+                .iter()
+                .find(|(_, status)| at_any_end || (self.abort_on_container_failure && *status != 0))
+            {
+                let of = |wanted: &String| {
+                    statuses
+                        .iter()
+                        .find(|(name, _)| *name == wanted)
+                        .map_or(TERMINATED, |(_, status)| *status)
+                };
+                return Ok(Some(self.exit_code_from.as_ref().map_or(*first, of)));
+            }
+            // A task that has just ended may get a successor.
+            let has_ended = shown.iter().all(|one| !live.contains(&one.name));
+            if has_ended & std::mem::replace(&mut has_ended_before, has_ended) {
+                return Ok(None);
+            }
+            tokio::time::sleep(logs::LAST_LINES).await;
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
 
+use super::cluster::Deployed;
 use crate::{
     session::Session,
     wait,
@@ -14,6 +15,60 @@ use crate::{
 /// With `--wait`, tasks must run for this long. That detects those that fail at once.
 const SETTLE: Duration = Duration::from_secs(1);
 
+const FREE_TIME_MAX: Duration = Duration::from_secs(10);
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
+/// What commands wait for unless they have [`WaitArgs`].
+pub(super) const START: (Goal, Duration) = (Goal::Started, Duration::from_secs(600));
+
+#[derive(clap::Args, Debug)]
+pub(super) struct WaitArgs {
+    /// Return when all services run and are healthy, and fail if some are not
+    #[arg(long)]
+    pub(super) wait: bool,
+    /// Stop waiting after this time
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = seconds_or_span)]
+    wait_timeout: Duration,
+}
+
+impl WaitArgs {
+    pub(super) const fn goal(&self) -> (Goal, Duration) {
+        (
+            if self.wait {
+                Goal::RunningOrComplete
+            } else {
+                Goal::Started
+            },
+            self.wait_timeout,
+        )
+    }
+}
+
+fn seconds_or_span(text: &str) -> Result<Duration, String> {
+    text.parse()
+        .map(Duration::from_secs)
+        .or_else(|_| shoal_options::values::span(text))
+}
+
+/// Tries a request for as long as the machines may take to remove the stopped containers that are in its way.
+pub(super) async fn once_free<T>(
+    request: impl AsyncFn() -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let began = tokio::time::Instant::now();
+    loop {
+        match request().await {
+            Err(_) if began.elapsed() < FREE_TIME_MAX => tokio::time::sleep(POLL_EVERY).await,
+            result => return result,
+        }
+    }
+}
+
+/// Waits until the containers of all services of a project have started.
+pub(super) async fn until_started(session: &mut Session, project: &str) -> Result<(), CliError> {
+    let services = Deployed::objects(&Deployed::named(session, project, &[]).await?);
+    let ids = services.iter().map(|one| one.id.clone()).collect();
+    wait_for(session, ids, &services, START.0, START.1).await
+}
+
 /// Waits for the services with these ids. `before`: what the cluster had before the change.
 pub(super) async fn wait_for(
     session: &mut Session,
@@ -22,6 +77,9 @@ pub(super) async fn wait_for(
     goal: Goal,
     limit: Duration,
 ) -> Result<(), CliError> {
+    if services.is_empty() {
+        return Ok(());
+    }
     let wait = Wait {
         services,
         earlier: EarlierUpdates::of(before),
@@ -31,7 +89,7 @@ pub(super) async fn wait_for(
             SETTLE
         },
         limit,
-        quiet: false,
+        quiet: session.out.is_quiet,
         rollback_ordered: false,
         on_interrupt: "The services go on starting in the background: see `shoal compose ps`."
             .to_owned(),

@@ -20,6 +20,31 @@ impl KnownNodes {
             .ok()
     }
 
+    fn standby_file(&self, address: &str) -> PathBuf {
+        self.0.with_file_name(format!(
+            "standby-{:.16}",
+            blake3::hash(address.as_bytes()).to_hex()
+        ))
+    }
+
+    /// The other nodes to which the address may have floated since the last connection.
+    pub(super) fn standby(&self, address: &str) -> Vec<NodeId> {
+        let text = fs::read_to_string(self.standby_file(address)).unwrap_or_default();
+        text.lines().filter_map(|id| id.parse().ok()).collect()
+    }
+
+    pub(super) fn remember_standby(&self, address: &str, nodes: &[NodeId]) -> Result<(), String> {
+        if self.standby(address) == nodes {
+            return Ok(());
+        }
+        let file = self.standby_file(address);
+        fs::write(
+            &file,
+            Vec::from_iter(nodes.iter().map(NodeId::to_string)).join("\n"),
+        )
+        .map_err(|error| format!("can't write {}: {error}", file.display()))
+    }
+
     pub(super) fn remember(&self, address: &str, node: NodeId) -> Result<(), String> {
         let file = fs::OpenOptions::new()
             .create(true)

@@ -12,8 +12,10 @@ use hyper::{Request, Response, body::Incoming, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use serde_json::Value;
-use shoal_api_types::objects::Me;
-use shoal_api_types::signing::{Login, PERSON_HEADER, Proof};
+use shoal_api_types::{
+    objects::{FloatingAddress, Me, Node},
+    signing::{Login, PERSON_HEADER, Proof},
+};
 use shoal_host::entropy;
 use shoal_membership::{NodeId, SecretKey};
 use shoal_net::person::{self, PersonConnection};
@@ -54,6 +56,8 @@ pub(super) struct Link {
     way: Way,
     /// Forwards the node's socket, and ends when it is dropped.
     _ssh: Option<Child>,
+    /// The nodes that may answer in place of the known one, because a floating address can move to them.
+    standby: Vec<NodeId>,
     login: Login,
     pub(super) key: OwnKey,
     pub(super) grant: Grant,
@@ -97,8 +101,14 @@ impl Link {
             namespace: args.namespace.clone(),
             ..Login::default()
         };
+        let is_free = args.node.is_none() && matches!(way, Way::Port { .. });
         let mut link = Self {
             way,
+            standby: if is_free {
+                known()?.standby(host)
+            } else {
+                Vec::new()
+            },
             _ssh: ssh,
             login,
             key: keys[0].clone(),
@@ -111,6 +121,12 @@ impl Link {
             match link.ask_who().await {
                 Ok(()) => {
                     link.remember_node(host, known, session)?;
+                    if let Ok(Some(standby)) =
+                        timeout(ANSWER_TIME_MAX, link.ask_for_standby()).await
+                    {
+                        known()?.remember_standby(host, &standby)?;
+                        link.standby = if is_free { standby } else { Vec::new() };
+                    }
                     return Ok(link);
                 }
                 Err(why) => failure = why,
@@ -144,6 +160,57 @@ impl Link {
                 .map_err(|error| error.to_string())?;
         }
         Ok(())
+    }
+
+    async fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Option<T> {
+        let answer = self
+            .send(
+                Request::get(path)
+                    .header(header::HOST, "shoal")
+                    .body(Body::empty())
+                    .ok()?,
+            )
+            .await
+            .ok()?;
+        serde_json::from_slice(
+            &axum::body::to_bytes(Body::new(answer.into_body()), ANSWER_BYTES_MAX)
+                .await
+                .ok()?,
+        )
+        .ok()
+    }
+
+    /// A router may forward the user's address to a floating one. So that counts for any address but the node's own.
+    async fn ask_for_standby(&self) -> Option<Vec<NodeId>> {
+        let Way::Port { addresses, .. } = &self.way else {
+            return None;
+        };
+        let mut floating: Vec<FloatingAddress> = self.get("/shoal/v1/addresses").await?;
+        floating.retain(|one| {
+            one.holders.contains(&self.about.node)
+                || addresses
+                    .iter()
+                    .any(|own| own.ip().to_string() == one.address)
+        });
+        if floating.is_empty()
+            || addresses
+                .iter()
+                .any(|own| Some(own.ip()) == self.about.address)
+        {
+            return Some(Vec::new());
+        }
+        let able = self
+            .get::<Vec<Node>>("/nodes")
+            .await?
+            .into_iter()
+            .filter(|node| {
+                node.spec.role == "manager"
+                    || floating
+                        .iter()
+                        .flat_map(|one| one.holders.iter().chain(&one.standby))
+                        .any(|name| *name == node.description.hostname)
+            });
+        Some(able.filter_map(|node| node.id.parse().ok()).collect())
     }
 
     async fn ask_who(&mut self) -> Result<(), String> {
@@ -269,7 +336,7 @@ impl Link {
             .lock()
             .map_err(|error| error.to_string())?
             .get_or_insert(dialled.node);
-        if wanted != dialled.node {
+        if wanted != dialled.node && !self.standby.contains(&dialled.node) {
             return Err(format!(
                 "the machine there has the id {0}, not {wanted}. If an admin confirms that it was replaced, connect with --node {0}",
                 dialled.node

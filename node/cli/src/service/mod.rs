@@ -12,7 +12,7 @@ mod list;
 mod lists;
 mod logs;
 mod mounts;
-mod ports;
+pub(crate) mod ports;
 mod pretty;
 mod rollout_flags;
 mod scale;

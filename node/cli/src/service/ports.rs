@@ -7,13 +7,13 @@ use shoal_scheduler::spec::{PortConfig, PublishMode};
 
 /// The ports that one option publishes.
 #[derive(Clone, Debug)]
-pub(super) struct PortList(pub(super) Vec<Value>);
+pub(crate) struct PortList(pub(crate) Vec<Value>);
 
 /// Parses an option. A range gives several ports.
 ///
 /// # Errors
 /// If the option is invalid.
-pub(super) fn parse(text: &str) -> Result<PortList, String> {
+pub(crate) fn parse(text: &str) -> Result<PortList, String> {
     if text.contains('=') {
         return long(text).map(|port| PortList(vec![port]));
     }

@@ -1,7 +1,10 @@
 //! The changes of a deployment. They are all known, and can be checked, before the first one is made.
 
 use serde_json::{Value, json};
-use shoal_api_types::objects::{Service, spec};
+use shoal_api_types::{
+    apps::stopped,
+    objects::{Service, spec},
+};
 use shoal_client::error::CliError;
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::spec::ServiceSpec;
@@ -100,6 +103,20 @@ impl<'a> Changes<'a> {
     /// Whether a program or setting may run that has not run before.
     pub(crate) fn is_update(&self) -> bool {
         self.services.iter().any(StackService::is_new_version)
+    }
+
+    /// Whether the service with this id gets other tasks.
+    pub(crate) fn replaces(&self, id: &str) -> bool {
+        self.services
+            .iter()
+            .any(|one| one.id() == Some(id) && one.gets_new_tasks())
+    }
+
+    /// Leaves the services stopped that would get new tasks.
+    pub(crate) fn start_nothing(&mut self) {
+        for service in self.services.iter_mut().filter(|one| one.gets_new_tasks()) {
+            stopped::set(&mut service.spec, true);
+        }
     }
 
     /// Makes the changes. Returns the ids of all services of the Compose files. If a change fails, the error says which

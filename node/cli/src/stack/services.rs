@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use shoal_api_types::{
+    apps::stopped,
     objects::{Service, spec},
     spec_defaults::ask_for_the_same,
 };
@@ -108,6 +109,14 @@ impl<'a> StackService<'a> {
                 .is_none_or(|known| !crate::undo::is_same_version(known.spec.json(), &self.spec))
     }
 
+    pub(super) fn gets_new_tasks(&self) -> bool {
+        let forced = spec::of_service(&self.spec).task_template.force_update;
+        self.is_new_version()
+            || self.known.is_some_and(|known| {
+                stopped::is_stopped(&known.spec) || known.spec.task_template.force_update != forced
+            })
+    }
+
     /// The change, for the agent to check.
     pub(super) fn planned(&self) -> Value {
         planned_change(self.id(), Some(&self.spec))
@@ -161,7 +170,9 @@ impl<'a> StackService<'a> {
             written = post(Target::update("/services", &now, write)).await;
         }
         let written = written.map_err(|error| match error {
-            CliError::Failed(message) => {
+                        CliError::Failed(message) if message.contains("out of sequence") => CliError::failed(format!(
+                "service {}: {message}: somebody else has changed it at the same time. Look at the change, and try again", self.name)),
+CliError::Failed(message) => {
                 CliError::failed(format!("service {}: {message}", self.name))
             }
             other => other,

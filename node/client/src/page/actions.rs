@@ -1,20 +1,18 @@
 //! What the page can change. Each action is a command of `shoal`, which the page first runs with `--plan`.
 
-use std::{fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use shoal_options::socket_address::SocketAddress;
-use tokio::time::timeout;
+use shoal_api_types::apps::project::ProjectEdit;
+use tokio::sync::mpsc;
 
-use crate::{error::CliError, own_command};
-
-/// Time limit for a command. None of them waits for tasks.
-const TIME_MAX: Duration = Duration::from_secs(300);
+use super::{apps, running::Runner};
+use crate::{client::AgentClient, error::CliError};
 
 const FILE: &str = "compose.yml";
 const RELATIVE_PATH: &str = "The file has a relative path, such as ./data or ./password.txt, but the page sends no other files. \
-    Write absolute paths, or deploy with: shoal stack deploy";
+    Write absolute paths, or choose New app under Apps";
 
 /// An action, and whether it is only planned.
 #[derive(Deserialize)]
@@ -36,6 +34,16 @@ enum Action {
     },
     RemoveStack {
         stack: String,
+    },
+    Up {
+        app: String,
+        edit: ProjectEdit,
+        prune: bool,
+        pull: bool,
+    },
+    App {
+        app: String,
+        verb: Verb,
     },
     Scale {
         service: String,
@@ -62,6 +70,15 @@ enum Action {
     },
 }
 
+#[derive(Clone, Copy, Deserialize)]
+enum Verb {
+    Stop,
+    Start,
+    Restart,
+    Down,
+    Undo,
+}
+
 impl Request {
     /// The arguments of the command. Whatever the browser has sent comes after `=` or `--`, so it can't be an option.
     fn arguments(&self) -> Vec<String> {
@@ -75,6 +92,25 @@ impl Request {
                     ],
                     vec![stack.clone()],
                 ),
+                Action::Up {
+                    app, prune, pull, ..
+                } => {
+                    let words = ["--edit-from-stdin", "up", "--detach"]
+                        .into_iter()
+                        .chain(prune.then_some("--remove-orphans"))
+                        .chain(pull.then_some("--pull=always"));
+                    return self.of_compose(app, words);
+                }
+                Action::App { app, verb } => {
+                    let words = match verb {
+                        Verb::Stop => "stop",
+                        Verb::Start => "start",
+                        Verb::Restart => "restart",
+                        Verb::Down => "down",
+                        Verb::Undo => "undo --yes",
+                    };
+                    return self.of_compose(app, words.split(' '));
+                }
                 Action::RemoveStack { stack } => ("stack rm", Vec::new(), vec![stack.clone()]),
                 Action::Scale { service, replicas } => (
                     "service scale --detach",
@@ -121,22 +157,70 @@ impl Request {
             .chain(operands)
             .collect()
     }
+
+    fn of_compose<'a>(&self, app: &str, words: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let rest = ["--stored"]
+            .into_iter()
+            .chain(self.is_plan.then_some("--dry-run"))
+            .chain(words)
+            .map(str::to_owned);
+        ["compose".to_owned(), format!("--project-name={app}")]
+            .into_iter()
+            .chain(rest)
+            .collect()
+    }
 }
 
 /// Runs the command. The answer says whether it has succeeded, and what it has printed.
-pub(super) async fn run(agent: &SocketAddress, request: Request) -> Result<Value, CliError> {
-    let (is_ok, text) = match &request.action {
-        Action::Deploy {
-            file, variables, ..
-        } => deploy(agent, &request.arguments(), file, variables).await?,
-        _ => output(agent, &request.arguments(), Path::new("/")).await?,
+pub(super) async fn run(
+    client: &AgentClient,
+    mut request: Request,
+    lines: mpsc::Sender<String>,
+) -> Value {
+    let (runner, root) = (
+        Runner {
+            agent: client.address(),
+            lines,
+        },
+        Path::new("/"),
+    );
+    let running = async {
+        if let Action::Deploy {
+            stack,
+            file,
+            variables,
+            prune,
+        } = &request.action
+            && let Some(edit) = apps::edit_for(client, stack, file, variables).await?
+        {
+            request.action = Action::Up {
+                app: stack.clone(),
+                edit,
+                prune: *prune,
+                pull: false,
+            };
+        }
+        match &request.action {
+            Action::Deploy {
+                file, variables, ..
+            } => deploy(&runner, &request.arguments(), file, variables).await,
+            Action::Up { edit, .. } => {
+                runner
+                    .output(&request.arguments(), root, &json!(edit).to_string())
+                    .await
+            }
+            _ => runner.output(&request.arguments(), root, "").await,
+        }
     };
-    Ok(json!({"IsOk": is_ok, "Output": text}))
+    let (is_ok, text) = running
+        .await
+        .unwrap_or_else(|error| (false, error.to_string()));
+    json!({"IsOk": is_ok, "Output": text})
 }
 
 /// Deploys from a temporary folder. A relative path would point into that folder, so it is refused.
 async fn deploy(
-    agent: &SocketAddress,
+    runner: &Runner<'_>,
     arguments: &[String],
     file: &str,
     variables: &str,
@@ -156,12 +240,17 @@ async fn deploy(
         .and_then(|()| fs::write(folder.join(FILE), file))
         .and_then(|()| fs::write(folder.join(".env"), variables))
         .map_err(failure)?;
-    let (_, config) = output(
-        agent,
-        &["stack", "config", "-c", FILE].map(str::to_owned),
-        &folder,
-    )
-    .await?;
+    let quiet = Runner {
+        agent: runner.agent,
+        lines: mpsc::channel(1).0,
+    };
+    let (_, config) = quiet
+        .output(
+            &["stack", "config", "-c", FILE].map(str::to_owned),
+            &folder,
+            "",
+        )
+        .await?;
     match config.contains(
         &*private
             .path()
@@ -170,32 +259,8 @@ async fn deploy(
             .to_string_lossy(),
     ) {
         true => Ok((false, RELATIVE_PATH.to_owned())),
-        false => output(agent, arguments, &folder).await,
+        false => runner.output(arguments, &folder, "").await,
     }
-}
-
-async fn output(
-    agent: &SocketAddress,
-    arguments: &[String],
-    folder: &Path,
-) -> Result<(bool, String), CliError> {
-    let ended = timeout(
-        TIME_MAX,
-        own_command::command(agent, arguments)
-            .current_dir(folder)
-            .env(shoal_compose::CONFINED, "1")
-            .output(),
-    )
-    .await;
-    let ended = ended.map_err(|_| CliError::failed("the command took too long, and was ended"))?;
-    let output =
-        ended.map_err(|error| CliError::failed(format!("can't run the command: {error}")))?;
-    Ok((
-        output.status.success(),
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
-            .trim_end()
-            .to_owned(),
-    ))
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ const FILES: &[(&str, &[u8])] = files![
     "style.css",
     "icon.svg",
     "app.js",
+    "apps.js",
+    "editor.js",
     "server.js",
     "words.js",
     "machines.js",

@@ -6,10 +6,13 @@
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
 mod actions;
+mod apps;
 mod certificate;
+mod cluster;
 mod files;
 mod guard;
 mod routes;
+mod running;
 mod sessions;
 mod site;
 mod terminals;
@@ -25,7 +28,7 @@ use shoal_host::http_server;
 pub(crate) use shoal_options::page_args::PageArgs;
 use shoal_options::socket_address::SocketAddress;
 
-use self::{guard::AllowedHosts, sessions::Sessions, site::Site};
+use self::{certificate::Certificate, guard::AllowedHosts, sessions::Sessions, site::Site};
 use super::client::AgentClient;
 
 /// Any free port. While a fixed port is free, another user of the machine could leave a script in the browser for it.
@@ -39,7 +42,8 @@ const CONNECTIONS_MAX: usize = 1_024;
 pub struct Page {
     pub address: SocketAddr,
     site: Arc<Site>,
-    /// A link without its code.
+    certificate: Option<Arc<Certificate>>,
+    /// A link without its code and its fingerprint.
     link_template: SignInLink,
 }
 
@@ -68,18 +72,15 @@ impl Page {
             listener.map_err(|error| format!("{error}; choose another address with --http"))?;
         let address = listener.local_addr().map_err(|error| error.to_string())?;
         let names = AllowedHosts::with(&args.http_name);
-        let tls = match (
+        let certificate = match (
             args.http_cert.as_deref().zip(args.http_key.as_deref()),
             address.ip().is_loopback(),
         ) {
-            (Some((certificate, key)), _) => Some((certificate::given(certificate, key)?, None)),
-            (None, false) => Some(
-                certificate::own(&names, folder)
-                    .map(|(tls, fingerprint)| (tls, Some(fingerprint)))?,
-            ),
+            (Some((certificate, key)), _) => Some(Arc::new(certificate::given(certificate, key)?)),
+            (None, false) => Some(Arc::new(certificate::own(&names, folder)?)),
             (None, true) => None,
         };
-        let (tls, fingerprint) = tls.unzip();
+        let tls = certificate.clone().map(Certificate::acceptor).transpose()?;
         let host = match (args.http_name.first(), address.ip()) {
             (Some(name), ip) if !ip.is_loopback() => name.clone(),
             (_, ip) if ip.is_unspecified() => String::new(),
@@ -90,11 +91,19 @@ impl Page {
             host,
             port: address.port(),
             is_https: tls.is_some(),
-            fingerprint: fingerprint.flatten(),
+            fingerprint: None,
         };
         // During a restart, another user could take the port, and collect the tokens of open pages.
         let folder = folder.filter(|_| tls.is_some() || address.port() < FIRST_USER_PORT);
-        let site = Arc::new(Site::new(AgentClient::new(agent), Sessions::load(folder)));
+        let shared = certificate.clone().filter(|_| folder.is_some());
+        let site = Arc::new(Site::new(
+            AgentClient::new(agent),
+            Sessions::load(folder),
+            shared.is_some(),
+        ));
+        if let Some(certificate) = shared {
+            tokio::spawn(certificate.share(site.client.clone()));
+        }
         tokio::spawn(http_server::serve(
             listener,
             tls,
@@ -105,6 +114,7 @@ impl Page {
             address,
             site,
             link_template,
+            certificate,
         })
     }
 
@@ -117,6 +127,7 @@ impl Page {
     pub fn new_link(&self) -> SignInLink {
         SignInLink {
             code: self.site.sessions.new_code().unwrap_or_default(),
+            fingerprint: self.certificate.as_ref().and_then(|one| one.fingerprint()),
             ..self.link_template.clone()
         }
     }

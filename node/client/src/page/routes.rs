@@ -11,16 +11,16 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use shoal_host::http_server::{Pace, Trust, paced};
-use tokio::time::timeout;
+use tokio::{sync::mpsc, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     actions::{self, Request as ActionRequest},
-    files,
+    apps, cluster, files,
     guard::{AllowedHosts, guard},
     site::{Refusal, Site},
 };
@@ -31,6 +31,9 @@ const SIGN_IN_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The pause before each request that needs no session.
 const STRANGERS_PAUSE: Duration = Duration::from_millis(5);
+
+/// A slow browser misses lines of output beyond these, until the action has ended.
+const LINES_MAX: usize = 1_024;
 
 type Shared = State<Arc<Site>>;
 
@@ -49,6 +52,8 @@ struct NewTerminal {
 pub(super) fn all(site: Arc<Site>, names: AllowedHosts) -> Router {
     let api = Router::new()
         .route("/actions", post(act))
+        .route("/actions/live", post(act_live))
+        .route("/apps/{name}/files", post(files_of_app))
         .route("/sign-out", post(sign_out))
         .route("/terminals", post(open_terminal))
         .route("/terminals/{id}/keys", post(type_keys))
@@ -82,8 +87,13 @@ async fn with_session(
     mut request: Request,
     next: Next,
 ) -> Result<Response, Refusal> {
-    let ended = site.sessions.find(token(request.headers()));
+    let token = token(request.headers()).to_owned();
+    let ended = match site.sessions.find(&token) {
+        None if site.is_shared => cluster::find(site.client.clone(), token).await?,
+        own => own.map(|session| session.child_token()),
+    };
     let ended = ended.ok_or_else(signed_out)?;
+    let guard = ended.clone().drop_guard();
     request
         .extensions()
         .get::<Trust>()
@@ -95,8 +105,11 @@ async fn with_session(
         () = ended.cancelled() => return Err(signed_out()),
         response = next.run(request) => response,
     };
-    Ok(response
-        .map(|body| Body::from_stream(body.into_data_stream().take_until(ended.cancelled_owned()))))
+    let end = async move {
+        ended.cancelled().await;
+        drop(guard);
+    };
+    Ok(response.map(|body| Body::from_stream(body.into_data_stream().take_until(end))))
 }
 
 fn signed_out() -> Refusal {
@@ -115,7 +128,10 @@ async fn sign_in(State(site): Shared, body: Body) -> Result<Json<Value>, Refusal
     let request: SignIn =
         serde_json::from_slice(&bytes.ok().and_then(Result::ok).unwrap_or_default())
             .unwrap_or_default();
-    let token = site.sessions.sign_in(&request.code);
+    let token = match site.sessions.sign_in(&request.code) {
+        None if site.is_shared => cluster::ask(&site.client, "sign-in", &request.code).await?,
+        own => own.map(Value::from),
+    };
     let token = token.ok_or_else(|| {
         Refusal(
             StatusCode::UNAUTHORIZED,
@@ -125,9 +141,25 @@ async fn sign_in(State(site): Shared, body: Body) -> Result<Json<Value>, Refusal
     Ok(Json(json!({"Token": token})))
 }
 
-async fn sign_out(State(site): Shared, headers: HeaderMap, Json(request): Json<Value>) {
-    site.sessions
-        .sign_out(token(&headers), request["Everywhere"] == true);
+async fn sign_out(
+    State(site): Shared,
+    headers: HeaderMap,
+    Json(request): Json<Value>,
+) -> Result<(), Refusal> {
+    let everywhere = request["Everywhere"] == true;
+    let shared = match site.is_shared {
+        true => {
+            cluster::ask(
+                &site.client,
+                &format!("sign-out?everywhere={everywhere}"),
+                token(&headers),
+            )
+            .await
+        }
+        false => Ok(None),
+    };
+    site.sessions.sign_out(token(&headers), everywhere);
+    Ok(shared.map(drop)?)
 }
 
 /// Passes a request on to the agent, if the page needs it.
@@ -138,7 +170,7 @@ async fn proxy_to_agent(State(site): Shared, uri: Uri) -> Result<Response, Refus
         [
             "shoal",
             "v1",
-            "overview" | "timeline" | "failures" | "health" | "why",
+            "overview" | "status" | "timeline" | "failures" | "health" | "why",
             ..
         ] | ["tasks", _, "logs"]
     );
@@ -166,15 +198,56 @@ async fn act(
     Extension(ended): Extension<CancellationToken>,
     Json(request): Json<ActionRequest>,
 ) -> Result<Json<Value>, Refusal> {
-    // An action must not end halfway because its page was closed.
-    let running = tokio::spawn(async move {
-        let _permit = ended
-            .run_until_cancelled(site.actions.acquire())
-            .await
-            .ok_or_else(signed_out)?;
-        Ok::<_, Refusal>(actions::run(site.client.address(), request).await?)
-    });
-    Ok(Json(running.await??))
+    Ok(Json(
+        start(site, &ended, request, mpsc::channel(1).0)
+            .await?
+            .await?,
+    ))
+}
+
+/// Like [`act`], but each line of the answer is JSON: first a string for each line of output, and then the result.
+async fn act_live(
+    State(site): Shared,
+    Extension(ended): Extension<CancellationToken>,
+    Json(request): Json<ActionRequest>,
+) -> Result<Body, Refusal> {
+    let (lines, mut printed) = mpsc::channel(LINES_MAX);
+    let running = start(site, &ended, request, lines).await?;
+    let lines = stream::poll_fn(move |context| printed.poll_recv(context))
+        .map(|line| Ok(Value::String(line)));
+    Ok(Body::from_stream(
+        lines
+            .chain(stream::once(running))
+            .map(|json| json.map(|json| format!("{json}\n"))),
+    ))
+}
+
+/// An action must not end halfway because its page was closed.
+async fn start(
+    site: Arc<Site>,
+    ended: &CancellationToken,
+    request: ActionRequest,
+    lines: mpsc::Sender<String>,
+) -> Result<tokio::task::JoinHandle<Value>, Refusal> {
+    let permit = ended
+        .run_until_cancelled(site.actions.clone().acquire_owned())
+        .await
+        .ok_or_else(signed_out)?;
+    Ok(tokio::spawn(async move {
+        let _permit = permit;
+        actions::run(&site.client, request, lines).await
+    }))
+}
+
+/// The body is a revision, or `null` for the newest.
+async fn files_of_app(
+    State(site): Shared,
+    Path(name): Path<String>,
+    Json(revision): Json<Option<String>>,
+) -> Result<Response, Refusal> {
+    let mut opened = apps::open(&site.client, &name, revision).await?;
+    opened.files.bundles.clear();
+    Ok(Json(opened).into_response())
 }
 
 async fn open_terminal(

@@ -17,17 +17,20 @@ const ACTIONS_MAX: usize = 4;
 pub(super) struct Site {
     pub(super) client: std::sync::Arc<AgentClient>,
     pub(super) sessions: Sessions,
+    /// Whether the sessions of the cluster count, too.
+    pub(super) is_shared: bool,
     pub(super) terminals: Terminals,
-    pub(super) actions: Semaphore,
+    pub(super) actions: std::sync::Arc<Semaphore>,
 }
 
 impl Site {
-    pub(super) fn new(client: AgentClient, sessions: Sessions) -> Self {
+    pub(super) fn new(client: AgentClient, sessions: Sessions, is_shared: bool) -> Self {
         Self {
+            is_shared,
             client: client.into(),
             sessions,
             terminals: Terminals::default(),
-            actions: Semaphore::new(ACTIONS_MAX),
+            actions: Semaphore::new(ACTIONS_MAX).into(),
         }
     }
 }

@@ -122,7 +122,7 @@ impl Stack<'_> {
                 {
                     let profile = self
                         .environment
-                        .read(&self.environment.expanded(file))
+                        .read_in(&self.report.system, &self.environment.expanded(file))
                         .and_then(|text| {
                             self.report.may_expand(item.at, text.len());
                             serde_json::from_str::<Json>(&text).map_err(|error| error.to_string())

@@ -14,7 +14,7 @@ use crate::{
 /// The label with the image as it is written in the file.
 const IMAGE_LABEL: &str = "com.docker.stack.image";
 /// The label with the name that a service has in the file, if its full name was shortened.
-pub const NAME_LABEL: &str = "com.docker.stack.service";
+pub const NAME_LABEL: &str = ServiceSpec::SHORT_NAME_LABEL;
 /// The network of services that name no network.
 pub(super) const DEFAULT_NETWORK: &str = "default";
 
@@ -119,6 +119,10 @@ impl Stack<'_> {
         labels.extend(self.shoal_labels(service, path));
         if self.dialect.is_compose() {
             labels.insert(Dialect::LABEL.to_owned(), "compose".to_owned());
+            labels.insert(
+                ServiceSpec::CONTAINER_NAME_LABEL.to_owned(),
+                service.text_of("container_name").to_owned(),
+            );
         }
         json_map(labels)
     }

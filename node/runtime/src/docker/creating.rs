@@ -17,14 +17,15 @@ use shoal_net::directory::LocalNetwork;
 use shoal_scheduler::view::NetworkView;
 use tokio::time::sleep;
 
-use super::lan_networks::is_lan;
 use super::{
     config,
     config::Container,
     error::EngineError,
     facts::NO_MEMORY_LIMIT,
     image_fit::NoImage,
-    labels, networks,
+    labels,
+    lan_networks::is_lan,
+    networks,
     watcher::{FoundContainer, RETRY_MAX, RETRY_MIN, Watcher},
 };
 use crate::{Change, wish::Wish};
@@ -87,8 +88,12 @@ impl Watcher {
             }
         };
         self.shared.set_container(self.task(), &container);
+        self.take_name(&container).await;
         self.aim_fence(&container)?;
         self.start(&container, &networks).await?;
+        if self.launch.spec.is_one_off() {
+            self.await_client(&container).await?;
+        }
         self.check_fence(&container).await?;
         let hooks = self.launch.spec.extras().post_start;
         if let Some(docker) = self.shared.engine.now()
@@ -276,7 +281,8 @@ impl Watcher {
             let docker = self.engine().await?;
             // The container must not start without one of its networks.
             if self.attach(&docker, container, networks).await?
-                && self.try_start(&docker, container, networks).await?
+                && (self.launch.spec.is_one_off()
+                    || self.try_start(&docker, container, networks).await?)
             {
                 return Ok(());
             }

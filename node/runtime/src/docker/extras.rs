@@ -9,6 +9,10 @@ use super::unfit::Unfit;
 
 /// Adds the settings that don't depend on the machine.
 pub(super) fn apply(extras: Extras, body: &mut ContainerCreateBody) -> Result<(), Unfit> {
+    if extras.is_one_off {
+        // The end of the client's input then reaches the command.
+        (body.stdin_once, body.attach_stdin) = (body.open_stdin, body.open_stdin);
+    }
     if extras.no_entrypoint {
         body.entrypoint.get_or_insert_default();
     }

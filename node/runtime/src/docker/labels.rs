@@ -5,8 +5,9 @@
 
 use std::collections::HashMap;
 
+use shoal_api_types::apps;
 use shoal_membership::NodeId;
-use shoal_scheduler::task::TaskId;
+use shoal_scheduler::task::{Slot, TaskId};
 
 use crate::Assignment;
 
@@ -19,6 +20,8 @@ pub(super) const PLACE: &str = "shoal.place";
 pub const LAUNCH: &str = "shoal.launch";
 /// The label with the task's id. The engine's events contain it.
 pub(super) const TASK: &str = "com.docker.swarm.task.id";
+/// Compose's label with the number of the replica.
+pub(super) const NUMBER: &str = "com.docker.compose.container-number";
 
 /// The labels of a new container, except [`PLACE`]. Labels of the spec can't replace Shoal's or Swarm's.
 pub(super) fn of(launch: &Assignment, owner: &str) -> HashMap<String, String> {
@@ -35,7 +38,34 @@ pub(super) fn of(launch: &Assignment, owner: &str) -> HashMap<String, String> {
     ];
     let spec = launch.spec.container().labels.clone();
     let own = own.map(|(name, value)| (name.to_owned(), value));
-    spec.into_iter().chain(own).collect()
+    of_compose(launch).chain(spec).chain(own).collect()
+}
+
+/// The labels by which tools find the containers of a project. Docker Compose itself leaves them alone, because they lack the
+/// hash of its configuration.
+fn of_compose(launch: &Assignment) -> impl Iterator<Item = (String, String)> {
+    let (spec, number) = (
+        &launch.spec,
+        match launch.slot {
+            Slot::Number(number) => number,
+            Slot::Node(_) => 1,
+        },
+    );
+    let labels = spec.project().map(|project| {
+        [
+            (apps::PROJECT_LABEL, project.to_owned()),
+            (apps::SERVICE_LABEL, spec.short_name().to_owned()),
+            (NUMBER, number.to_string()),
+            (
+                "com.docker.compose.oneoff",
+                if spec.is_one_off() { "True" } else { "False" }.to_owned(),
+            ),
+        ]
+    });
+    labels
+        .into_iter()
+        .flatten()
+        .map(|(name, value)| (name.to_owned(), value))
 }
 
 /// The labels of a container that is no task. They hide those of its image, with which it could pass for a task.

@@ -42,9 +42,11 @@ mod log_limit;
 mod logs;
 mod monitor;
 mod mounts;
+mod naming;
 mod networks;
 mod new_network;
 mod observed;
+mod one_off;
 mod other_containers;
 mod pause_timing;
 mod pins;
@@ -114,7 +116,6 @@ use super::{
     LogOptions, Runtime, data_dir_place, fence::Fences, installation, proc_table::boot_id,
     wish::Wish,
 };
-
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::{LocalNetwork, LocalNetworks, Range, Range6, Routed};
 

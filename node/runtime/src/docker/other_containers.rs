@@ -74,7 +74,14 @@ pub(super) async fn other_containers(
     Some(others.map(name_of).collect())
 }
 
+/// A name that always means this container. One of Compose's names passes from task to task, so the id stands for it.
 pub(super) fn name_of(container: ContainerSummary) -> String {
+    if container
+        .labels
+        .is_some_and(|all| all.contains_key(labels::TASK) && all.contains_key(labels::NUMBER))
+    {
+        return format!("{:.12}", container.id.unwrap_or_default());
+    }
     let names = container.names.unwrap_or_default();
     let name = names
         .first()

@@ -9,7 +9,7 @@ use bollard::{
     models::{Volume, VolumeCreateRequest},
 };
 use shoal_scheduler::{
-    spec::{Mount, ServiceSpec},
+    spec::{Folder, Mount, ServiceSpec},
     volume::{self, ExistingVolume, SERVICE_LABEL, VolumeUse},
 };
 
@@ -75,6 +75,15 @@ fn wanted_volumes(spec: &ServiceSpec, made: &Container) -> Vec<WantedVolume> {
         // A volume that is created for a reader belongs to nobody, so that any task may be the first to write to it.
         let is_own = usage == Usage::Data;
         let label = is_own.then(|| (SERVICE_LABEL.to_owned(), spec.name.clone()));
+        let project = spec.project().map(|name| {
+            (
+                shoal_api_types::apps::PROJECT_LABEL.to_owned(),
+                name.to_owned(),
+            )
+        });
+        let label = label
+            .into_iter()
+            .chain(project.filter(|_| is_own && !mount.target.starts_with(Folder::ANCHORS)));
         Some(WantedVolume {
             source: mount.source.clone(),
             target: mount.target.clone(),

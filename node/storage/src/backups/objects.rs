@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};
-use shoal_api_types::{contents::Contents, protection::schedule_secret};
+use shoal_api_types::{apps::PAGE_LABEL, contents::Contents, protection::schedule_secret};
 use shoal_host::wall_time;
 use shoal_scheduler::{
     order::Order,
@@ -99,11 +99,10 @@ pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) ->
             )),
         }
     }
-    // Only this cluster needs the key for copies.
-    for secret in secrets
-        .values()
-        .filter(|secret| !secret.spec.labels.contains_key(KEY_LABEL))
-    {
+    // Only this cluster needs the key for copies, and the sessions of browsers.
+    for secret in secrets.values().filter(|secret| {
+        !secret.spec.labels.contains_key(KEY_LABEL) && !secret.spec.labels.contains_key(PAGE_LABEL)
+    }) {
         match secrets::fetch(shared, view, secret, seals).await {
             Ok(data) if schedule_secret(view) == Some(secret) => {
                 contents.schedule = Some(with_data(secret, data))

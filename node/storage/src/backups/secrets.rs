@@ -159,3 +159,20 @@ pub(super) async fn fetch(
     }
     value
 }
+
+/// Like [`fetch`], but decoded.
+pub(crate) async fn open_anywhere(
+    shared: &Shared,
+    file: &FileView,
+) -> Result<Zeroizing<Vec<u8>>, CopyFailure> {
+    let view = shared.view.borrow().clone();
+    let value = BASE64.decode(
+        fetch(shared, &view, file, false)
+            .await?
+            .as_str()
+            .unwrap_or_default(),
+    );
+    value
+        .map(Zeroizing::new)
+        .map_err(|_| CopyFailure::lasting("its value can't be read".to_owned()))
+}

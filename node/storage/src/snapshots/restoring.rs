@@ -218,6 +218,7 @@ pub(crate) async fn place(
             .create_volume(name, saved.labels.clone().into_iter().collect())
             .await;
         let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
+        crate::returning::note_arrival(shared, name, false).await;
         let (copy, mark) = (partial.data.join(name), mark_of(saved));
         let placed = files::blocking(move || {
             real.prepare_arrival(&copy)?;

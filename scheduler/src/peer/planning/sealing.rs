@@ -26,7 +26,7 @@ use crate::{
     },
     placement::{self, Weight, keepers},
     sites::SiteSecret,
-    spec::FileKind,
+    spec::{FileKind, FileSpec},
     task::{FileId, ServiceId, Slot},
     volume,
 };
@@ -218,6 +218,10 @@ pub(crate) fn sealed(desired: &Desired, out: &mut Outbox, secret: FileId, keys: 
 /// certificates are ordered or signed are for all managers, and so are those of copies and backups.
 pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
     let catalog = &known.desired.catalog;
+    let edited = secret.record.spec.labels.get(FileSpec::EDIT_LABEL);
+    let secret = edited
+        .and_then(|id| catalog.files().get(id.parse().ok()?))
+        .unwrap_or(secret);
     if let Some(zone) = volume::zone_of_key(&secret.record.spec) {
         // Only managers can seal the key to a new node of the zone.
         let central = known
@@ -245,9 +249,13 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
         || users
             .iter()
             .any(|service| service.spec.certificate() == Some(spec.name.as_str()));
-    let labels = [volume::KEY_LABEL, volume::SCHEDULE_LABEL];
-    let is_for_snapshots = labels.iter().any(|label| spec.labels.contains_key(*label));
-    let is_for_managers = is_certificate || of_sites.is_some() || is_for_snapshots;
+    let labels = [
+        volume::KEY_LABEL,
+        volume::SCHEDULE_LABEL,
+        FileSpec::MANAGERS_LABEL,
+    ];
+    let is_labelled = labels.iter().any(|label| spec.labels.contains_key(*label));
+    let is_for_managers = is_certificate || of_sites.is_some() || is_labelled;
     let may_run = |node: &NodeId| {
         let known = known.placement_node(node);
         users.iter().any(|service| {

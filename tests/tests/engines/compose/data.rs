@@ -124,7 +124,7 @@ networks: {default: {ipam: {config: [{subnet: 10.79.0.0/24}]}}}",
     ));
     app.on(1, "c up -d").refused(&["Nothing was changed"]);
     starts(compose, 1);
-    assert_eq!(app.sh("echo y | c up -d >&2; docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' shop-db-1"), "exited unless-stopped");
+    assert_eq!(app.sh("echo y | c up -d >&2; docker inspect -f '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}' shop-db-1.before-shoal"), "exited unless-stopped");
     starts("c", 2);
     app.sh("c up -d --force-recreate");
     starts("c", 3);

@@ -98,7 +98,7 @@ volumes: {a: , b: }",
         "shoal volume ls 2>&1 | grep 'Not protected' | grep -o 'wide_.'",
         "wide_a",
     );
-    let events = "docker events --since 1h --until 0s -f event=pause -f event=unpause -f container=$(docker ps -qf name=wide_) --format '{{.TimeNano}} {{.Action}}' | tail -n 2";
+    let events = "docker events --since 1h --until 0s -f event=pause -f event=unpause -f container=$(docker ps -qf name=wide-) --format '{{.TimeNano}} {{.Action}}' | tail -n 2";
     let both = [1, 2]
         .map(|machine| app.on(machine, events).ok().to_owned())
         .join("\n");

@@ -1,0 +1,5 @@
+//! What the agent does for the apps of `shoal compose`.
+
+pub(crate) mod projects;
+pub(crate) mod stopping;
+pub(crate) mod sweeping;

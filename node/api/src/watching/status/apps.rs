@@ -1,0 +1,278 @@
+//! Groups the services into apps, and says how each is.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+};
+
+use shoal_api_types::{
+    apps::{edit::Edit, project::Revision},
+    objects::{AppStatus, Site},
+    protection::{Protection, VolumeStatus},
+};
+use shoal_membership::NodeId;
+use shoal_scheduler::{
+    spec::{Protocol, PublishMode, ServiceSpec},
+    task::TaskState,
+    view::{ClusterView, ServiceView, TaskView},
+};
+
+use crate::monitor::failures::node_name;
+
+const URLS_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct App<'a> {
+    pub(super) services: Vec<&'a ServiceView>,
+    pub(super) tasks: Vec<&'a TaskView>,
+    pub(super) volumes: Vec<&'a VolumeStatus>,
+    /// How many folders and volumes its copies and backups leave out.
+    left_out: usize,
+}
+
+pub(super) type Apps<'a> = BTreeMap<&'a str, App<'a>>;
+
+/// A time in the largest unit that fits twice.
+pub(super) fn span(seconds: u64) -> String {
+    let (length, unit) = [(86_400, "days"), (3_600, "h"), (60, "min")]
+        .into_iter()
+        .find(|(length, _)| seconds >= 2 * length)
+        .unwrap_or((1, "s"));
+    format!("{} {unit}", seconds / length)
+}
+
+impl<'a> App<'a> {
+    pub(super) fn all(view: &'a ClusterView, protection: &'a Protection) -> Apps<'a> {
+        let (mut apps, mut names) = (Apps::new(), BTreeMap::new());
+        for service in view.services.values().filter(|one| !one.spec.is_one_off()) {
+            let name = service.spec.stack().unwrap_or(&service.spec.name);
+            apps.entry(name).or_default().services.push(service);
+            names.insert(&service.spec.name, name);
+        }
+        let mut add = |service: &String, change: &dyn Fn(&mut Self)| {
+            names
+                .get(service)
+                .and_then(|name| apps.get_mut(name))
+                .map(change)
+        };
+        for task in view.tasks.values().filter(|task| task.node_is_alive) {
+            view.services
+                .get(&task.report.service)
+                .and_then(|one| add(&one.spec.name, &|app| app.tasks.push(task)));
+        }
+        for volume in &protection.volumes {
+            add(&volume.service, &|app| app.volumes.push(volume));
+        }
+        for one in &protection.left_out {
+            add(&one.service, &|app| app.left_out += 1);
+        }
+        apps
+    }
+
+    /// The nodes of the running tasks of a service.
+    pub(super) fn nodes_of(&self, service: &ServiceView) -> impl Iterator<Item = NodeId> {
+        let running = self.tasks.iter().filter(|task| {
+            task.report.service == service.id && task.report.state == TaskState::Running
+        });
+        running.map(|task| task.node)
+    }
+
+    /// How many tasks run, and how many should. A service that has done its work needs none.
+    fn counts(&self) -> (u64, u64) {
+        let lasting = self.services.iter().filter(|service| {
+            let last = self
+                .tasks
+                .iter()
+                .filter(|task| task.report.service == service.id)
+                .max_by_key(|task| task.report.created_at);
+            !service.spec.mode.is_job()
+                && last.is_none_or(|task| task.report.state != TaskState::Complete)
+        });
+        lasting.fold((0, 0), |(running, desired), one| {
+            (
+                running + one.desired_tasks.min(self.nodes_of(one).count() as u64),
+                desired + one.desired_tasks,
+            )
+        })
+    }
+
+    fn urls(&self, view: &ClusterView, sites: &[Site]) -> Vec<String> {
+        let own = sites.iter().filter(|site| {
+            self.services
+                .iter()
+                .any(|one| one.spec.name == site.service)
+        });
+        let mut urls = Vec::from_iter(own.map(|site| site.url.clone()));
+        let address_of = |node| Some(view.nodes.get(&node)?.addresses.first()?.ip());
+        for (service, port) in self
+            .services
+            .iter()
+            .flat_map(|one| one.ports.iter().map(move |port| (one, port)))
+            .take(URLS_MAX)
+        {
+            let address = service.spec.extras().addresses_of(port).pop().or_else(|| {
+                match port.publish_mode {
+                    PublishMode::Host => address_of(self.nodes_of(service).next()?),
+                    PublishMode::Ingress => view
+                        .spec
+                        .floating_addresses(view.zone_of(view.this_node))
+                        .pop_first()
+                        .or(address_of(view.this_node)),
+                }
+            });
+            let scheme = match (port.protocol, port.target_port) {
+                (Protocol::Tcp, 443 | 8443 | 9443) => "https".to_owned(),
+                // SSH, mail, DNS, MQTT and databases.
+                (Protocol::Udp | Protocol::Sctp, _)
+                | (_, 22 | 25 | 53 | 1883 | 3306 | 5432 | 6379 | 27017) => {
+                    port.protocol.to_string()
+                }
+                _ => "http".to_owned(),
+            };
+            urls.extend(address.filter(|_| port.published_port > 0).map(|address| {
+                format!(
+                    "{scheme}://{}",
+                    SocketAddr::new(address, port.published_port)
+                )
+            }));
+        }
+        urls
+    }
+
+    /// That of its least protected volume.
+    fn protection(&self, now: u64) -> String {
+        let left_out = (self.left_out > 0).then(|| format!("{} left out", self.left_out));
+        let Some(weakest) = self
+            .volumes
+            .iter()
+            .min_by_key(|one| one.good_copies().count())
+        else {
+            return left_out.map_or("no data".to_owned(), |words| format!("none, {words}"));
+        };
+        let copies = match (weakest.good_copies().count(), weakest.copies_wanted) {
+            (_, 0) => "no copies".to_owned(),
+            (good, wanted) => format!("{good} of {wanted} copies"),
+        };
+        let saved = self
+            .volumes
+            .iter()
+            .map(|one| one.backed_up_at.filter(|_| !one.is_backup_damaged))
+            .min()
+            .flatten();
+        let backup = saved.map_or("no backup".to_owned(), |at| {
+            format!("backup {} ago", span(now.saturating_sub(at)))
+        });
+        Vec::from_iter([copies, backup].into_iter().chain(left_out)).join(", ")
+    }
+
+    fn outdated_folders(&self, view: &ClusterView) -> BTreeSet<String> {
+        let found = self.volumes.iter().filter_map(|volume| {
+            let service = self
+                .services
+                .iter()
+                .find(|one| volume.folder.is_some() && one.spec.name == volume.service)?;
+            let folder = service
+                .spec
+                .extras()
+                .folders
+                .into_iter()
+                .find(|one| Some(&one.path) == volume.folder.as_ref())?;
+            let own = node_name(
+                view,
+                folder
+                    .node
+                    .parse()
+                    .ok()
+                    .filter(|node| view.nodes.contains_key(node))?,
+            );
+            let VolumeStatus { node, service, slot, .. } = volume;
+let path = &folder.path;
+(own != *node).then(|| (path.clone(), format!(
+    "{path} on {own} is outdated: the current data is on {node}, and changes to the folder don't reach the app. To bring it back while {own} is up, and keep the old files: shoal volume move {service} {slot} {own}"
+)))
+});
+        BTreeMap::from_iter(found).into_values().collect()
+    }
+}
+
+/// The apps that have services, and the projects of which only the files are left.
+pub(super) fn describe(
+    view: &ClusterView,
+    apps: &Apps<'_>,
+    sites: &[Site],
+    now: u64,
+) -> Vec<AppStatus> {
+    let mut stored = BTreeMap::<String, BTreeSet<Revision>>::new();
+    for revision in view
+        .secrets
+        .values()
+        .filter_map(|one| Revision::parse(&one.spec.name))
+    {
+        stored
+            .entry(revision.stem.clone())
+            .or_default()
+            .insert(revision);
+    }
+    let (mut all, edits) = (Vec::new(), Edit::current(view));
+    let with_files = |name: &str, revisions: BTreeSet<Revision>| {
+        let mut status = AppStatus::default();
+        (status.name, status.kind, status.state) =
+            (name.to_owned(), "compose".to_owned(), "down".to_owned());
+        status.revision = revisions
+            .last()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        status
+            .warnings
+            .extend(Revision::conflict(name, revisions.iter().rev()));
+        status
+    };
+    for (name, app) in apps {
+        let mut status = with_files(
+            name,
+            stored.remove(&Revision::stem_of(name)).unwrap_or_default(),
+        );
+        let has_label = |label| {
+            app.services
+                .iter()
+                .any(|one| one.spec.labels.contains_key(label))
+        };
+        if !has_label(ServiceSpec::DIALECT_LABEL) {
+            status.kind = if has_label(ServiceSpec::STACK_LABEL) {
+                "stack"
+            } else {
+                "service"
+            }
+            .to_owned();
+        }
+        (status.running, status.desired) = app.counts();
+        status.state = match status.desired {
+            0 if !app.services.iter().any(|one| {
+                one.spec.schedule().is_some()
+                    && !shoal_api_types::apps::stopped::is_stopped(&one.spec)
+            }) =>
+            {
+                "stopped"
+            }
+            desired if status.running < desired => "incomplete",
+            _ => "running",
+        }
+        .to_owned();
+        (status.urls, status.protection) = (app.urls(view, sites), app.protection(now));
+        status.is_protected = app.left_out == 0 && app.volumes.iter().all(|one| one.is_protected());
+        status.warnings.extend(app.outdated_folders(view));
+        status.warnings.extend(
+            edits
+                .iter()
+                .filter(|(edit, _)| edit.source.project == *name && edit.source.is_mounted(view))
+                .filter_map(|(edit, _)| edit.trouble.clone()),
+        );
+        all.push(status);
+    }
+    all.extend(
+        stored
+            .into_iter()
+            .map(|(name, revisions)| with_files(&name, revisions)),
+    );
+    all
+}

@@ -1,0 +1,86 @@
+//! `GET /shoal/v1/status`: what is wrong, how each app is, and what the death of each machine would cost. It asks no other
+//! machine.
+
+mod apps;
+mod losses;
+
+use axum::{extract::State, response::Response};
+use shoal_api_types::{
+    apps::{NOTIFY_LABEL, labelled_secrets},
+    objects::{MachineStatus, Status},
+};
+use shoal_host::wall_time;
+use shoal_scheduler::spec::Availability;
+
+use super::{overview_object::status_word, sites};
+use crate::{
+    backend::{
+        handle::{AgentHandle, Question},
+        orders::ask,
+    },
+    http::{body, error::ApiError},
+    monitor::Subject,
+};
+
+pub(crate) async fn get(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
+    let voters = serde_json::from_value(ask(&handle, |reply| Question::Voters { reply }).await?)?;
+    let (view, protection, now) = (
+        handle.view.borrow().clone(),
+        handle.protection(),
+        wall_time::now().as_secs(),
+    );
+    let (apps, sites) = (apps::App::all(&view, &protection), sites::sites(&handle));
+    let tenant = handle
+        .person
+        .as_ref()
+        .filter(|person| person.namespace().is_some());
+    let mut status = Status::default();
+    for (subject, text) in handle.monitor.observations.borrow().alarms.clone() {
+        // A restore is over, so there is nothing to repair.
+        let list = if matches!(subject, Subject::Restore(..)) {
+            &mut status.warnings
+        } else {
+            &mut status.alarms
+        };
+        let Some(tenant) = tenant else {
+            list.push(text);
+            continue;
+        };
+        let is_visible = match &subject {
+            Subject::Service(id) => view.services.contains_key(id),
+            Subject::Site(url) | Subject::SiteWarning(url) => {
+                sites.iter().any(|site| site.url == *url)
+            }
+            Subject::Copies(name) | Subject::Image(name) | Subject::Restore(name, _) => {
+                shoal_scheduler::spec::namespace::of(name) == tenant.namespace()
+            }
+            Subject::Node(_) | Subject::Engine(_) | Subject::Address(..) => true,
+            Subject::Disk(_) | Subject::Backups => false,
+        };
+        list.extend(is_visible.then(|| tenant.shown_text(&text)));
+    }
+    status.warnings.extend_from_slice(&view.warnings);
+    status.notifies = tenant.is_none().then(|| {
+        labelled_secrets(&view, NOTIFY_LABEL).next().is_some()
+            || view
+                .nodes
+                .values()
+                .any(|node| !node.facts.notifies.is_empty())
+    });
+    status.apps = apps::describe(&view, &apps, &sites, now);
+    for node in view.nodes.values().filter(|node| !node.has_left) {
+        let mut machine = MachineStatus::default();
+        let state = match (status_word(node), node.spec.availability) {
+            ("ready", Availability::Drain) => "drained",
+            ("ready", Availability::Pause) => "paused",
+            (word, _) => word,
+        };
+        (machine.name, machine.state) = (node.hostname.clone(), state.to_owned());
+        machine.if_it_dies = losses::of(&view, node, &apps, &voters, now);
+        status.machines.push(machine);
+    }
+    status
+        .machines
+        .sort_by(|one, other| one.name.cmp(&other.name));
+    body::json(&status)
+}

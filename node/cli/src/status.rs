@@ -1,0 +1,113 @@
+//! `shoal status`: the cluster on one screen.
+
+use clap::Args;
+use shoal_api_types::objects::{AppStatus, Status};
+use shoal_client::error::CliError;
+
+use crate::{
+    format::{colours, table::align, words::harmless},
+    session::Session,
+};
+
+/// The exit status if there is an alarm.
+const ALARMED: u8 = 4;
+
+/// Options of `status`.
+#[derive(Args, Debug)]
+pub(crate) struct StatusArgs {
+    /// Format of the output
+    #[arg(long, value_parser = ["table", "json"], default_value = "table")]
+    format: String,
+}
+
+pub(crate) async fn fetch(session: &Session) -> Result<Status, CliError> {
+    session
+        .client
+        .find("/shoal/v1/status")
+        .await?
+        .ok_or_else(|| CliError::failed("the agent is too old for this command: upgrade it"))
+}
+
+pub(crate) async fn run(session: &mut Session, args: &StatusArgs) -> Result<(), CliError> {
+    let status = fetch(session).await?;
+    match args.format == "json" {
+        true => session.out.line(&serde_json::json!(status).to_string())?,
+        false => session.out.data(screen(&status, session.out.has_colours))?,
+    }
+    session.out.flush()?;
+    if status.alarms.is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::Status(ALARMED))
+    }
+}
+
+/// A row, and one more for each further item of its last column.
+fn rows(cells: &[&str], items: &[String], none: &str) -> Vec<String> {
+    let first = cells
+        .iter()
+        .copied()
+        .chain([items.first().map_or(none, String::as_str)]);
+    let further = items
+        .iter()
+        .skip(1)
+        .map(|item| "\t".repeat(cells.len()) + &harmless(item));
+    std::iter::once(Vec::from_iter(first.map(harmless)).join("\t"))
+        .chain(further)
+        .collect()
+}
+
+fn state_of(app: &AppStatus) -> String {
+    match app.desired {
+        0 => app.state.clone(),
+        desired => format!("{} of {desired} running", app.running),
+    }
+}
+
+fn screen(status: &Status, has_colours: bool) -> String {
+    let alarms = status
+        .alarms
+        .iter()
+        .map(|text| format!("ALARM: {}", harmless(text)));
+    let mut lines = Vec::from_iter(alarms.map(|line| {
+        if has_colours {
+            colours::red(&line)
+        } else {
+            line
+        }
+    }));
+    lines.extend(lines.is_empty().then(|| "No alarms.".to_owned()));
+    let warnings = status
+        .warnings
+        .iter()
+        .chain(status.apps.iter().flat_map(|app| &app.warnings));
+    lines.extend(warnings.map(|text| format!("warning: {}", harmless(text))));
+    lines.extend((status.notifies == Some(false)).then(|| {
+        "Nobody gets a message about alarms. To change that: shoal notify add URL".to_owned()
+    }));
+    let mut apps = vec!["APP\tSTATE\tPROTECTION\tURL".to_owned()];
+    apps.extend(
+        status
+            .apps
+            .iter()
+            .flat_map(|app| rows(&[&app.name, &state_of(app), &app.protection], &app.urls, "")),
+    );
+    let mut machines = vec!["MACHINE\tSTATE\tIF IT DIES".to_owned()];
+    machines.extend(status.machines.iter().flat_map(|one| {
+        rows(
+            &[&one.name, &one.state],
+            &one.if_it_dies,
+            if one.state == "down" {
+                ""
+            } else {
+                "no app stops"
+            },
+        )
+    }));
+    format!(
+        "{}\n\n{}\n{}",
+        lines.join("\n"),
+        align(&apps),
+        align(&machines)
+    )
+}

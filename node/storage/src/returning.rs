@@ -1,0 +1,252 @@
+//! Looks after the folders of this machine whose data is elsewhere: marks them, and asks for the data that a failure has
+//! driven away. The return is an ordinary move.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use shoal_api_types::{apps::outdated, jobs::DataJob};
+use shoal_membership::NodeId;
+use shoal_runtime::docker::CopyMark;
+use shoal_scheduler::{
+    order::Order,
+    recovery::{CopiedData, Step},
+    spec::{Availability, Folder},
+    task::Slot,
+    view::{ClusterView, NodeStatus},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{Shared, Storage, files};
+
+const PACE: Duration = Duration::from_secs(2);
+/// This machine must have been healthy for so long. The time doubles with each attempt, so that data does not commute.
+const STEADY_FOR: Duration = Duration::from_secs(60);
+/// The file beside the data of a volume that a user has sent to this machine.
+const CHOSEN: &str = "shoal-chosen";
+
+/// Records whether a user has chosen this machine for the data that has just arrived in a volume.
+pub(crate) async fn note_arrival(shared: &Shared, volume: &str, is_chosen: bool) {
+    if let Ok(found) = shared.existing(volume).await {
+        let note = found.data.with_file_name(CHOSEN);
+        // At worst, the data goes back to its folder.
+        let _ = if is_chosen {
+            fs::write(note, "")
+        } else {
+            fs::remove_file(note)
+        };
+    }
+}
+
+pub(crate) fn is_chosen(data: &Path) -> bool {
+    data.with_file_name(CHOSEN).exists()
+}
+
+/// The attempts to get some data back.
+#[derive(Default)]
+struct Attempts {
+    count: u32,
+    possible_since: Option<Instant>,
+}
+
+impl Attempts {
+    fn is_due(&mut self, is_possible: bool, now: Instant) -> bool {
+        self.possible_since = is_possible.then(|| self.possible_since.unwrap_or(now));
+        let wait = STEADY_FOR * (1 << self.count.min(10));
+        let is_due = self
+            .possible_since
+            .take_if(|since| now - *since >= wait)
+            .is_some();
+        self.count += u32::from(is_due);
+        is_due
+    }
+}
+
+pub(crate) async fn run(storage: &Storage) {
+    let (shared, mut attempts, mut noted) = (
+        &storage.0,
+        BTreeMap::<String, Attempts>::new(),
+        BTreeMap::new(),
+    );
+    let mut released = BTreeSet::new();
+    loop {
+        sleep(PACE).await;
+        let (view, copied) = (
+            shared.view.borrow().clone(),
+            shared.overview.borrow().copied.clone(),
+        );
+        let wanted = notes(shared, &view);
+        if wanted != noted {
+            noted.clone_from(&wanted);
+            tokio::task::spawn_blocking(move || write_notes(wanted));
+        }
+        release_names(shared, &view, &mut released).await;
+        attempts.retain(|name, _| copied.iter().any(|data| data.name == *name));
+        for data in &copied {
+            let displaced = Displaced::of(&view, data).filter(|_| shared.has_engine());
+            if attempts
+                .entry(data.name.clone())
+                .or_default()
+                .is_due(displaced.is_some(), Instant::now())
+                && let Some(displaced) = displaced
+                && displaced.may_return(storage).await == Some(true)
+            {
+                tracing::info!(slot = %data.name, "this machine is healthy again: asking for the data of its folders");
+                (shared.order)(displaced.order);
+            }
+        }
+    }
+}
+
+/// Takes Compose's names from the containers whose data has left. With `--volumes-from NAME`, a script would back up outdated files.
+async fn release_names(shared: &Shared, view: &ClusterView, released: &mut BTreeSet<String>) {
+    let elsewhere = view
+        .homes
+        .iter()
+        .filter(|(_, home)| **home != view.this_node);
+    let names = BTreeSet::from_iter(elsewhere.filter_map(|((service, slot), _)| {
+        view.services
+            .get(service)?
+            .spec
+            .container_name(Some(slot.number()?))
+    }));
+    released.retain(|name| names.contains(name));
+    for name in &names - released {
+        if shared.engine.release_name(&name, view.this_node).await {
+            released.insert(name);
+        }
+    }
+}
+
+/// The folders of this machine that can move, each with the note that it needs.
+fn notes(shared: &Shared, view: &ClusterView) -> BTreeMap<PathBuf, Option<String>> {
+    let mut all = BTreeMap::new();
+    for ((service, slot), home) in &view.homes {
+        let Some(spec) = view.services.get(service).map(|one| &one.spec) else {
+            continue;
+        };
+        for folder in spec
+            .extras()
+            .folders
+            .into_iter()
+            .filter(|one| one.moves && one.node == view.this_node.to_string())
+        {
+            let note = (*home != view.this_node).then(|| format!(
+                "The app does not use {} now: its data is on {}.\nChanges that you make here don't reach it.\n\n\
+                 To change a file of the app:  shoal compose cp FILE {}:PATH\nTo bring the data back:       shoal volume move {} {slot} {}\n\n\
+                 Shoal removes this note when the data is back.\n",
+                folder.path, shared.name_of(*home), spec.short_name(), spec.name, shared.own_name()
+            ));
+            all.insert(folder.path.into(), note);
+        }
+    }
+    all
+}
+
+fn write_notes(notes: BTreeMap<PathBuf, Option<String>>) {
+    for (folder, note) in notes {
+        if let Err(error) = outdated::set(&folder, note.as_deref()) {
+            tracing::warn!(folder = %folder.display(), %error, "can't mark whether a folder is outdated");
+        }
+    }
+}
+
+/// Data of an app that is protected as a whole, which was restored away from its folders on this machine.
+struct Displaced {
+    home: NodeId,
+    folders: Vec<Folder>,
+    /// In seconds since 1970.
+    restored_at: u64,
+    order: Order,
+}
+
+impl Displaced {
+    /// `None`: it is no such data, or the cluster is not calm enough for a move.
+    fn of(view: &ClusterView, data: &CopiedData) -> Option<Self> {
+        let (me, home) = (
+            view.nodes.get(&view.this_node)?,
+            view.nodes.get(&data.home.parse().ok()?)?,
+        );
+        let first = view.copies.iter().find(|one| {
+            home.id != me.id
+                && data.services.contains(&one.service)
+                && one.home == Some(home.id)
+                && matches!(one.slot, Slot::Number(_))
+        })?;
+        let specs = data
+            .services
+            .iter()
+            .filter_map(|id| view.services.get(id))
+            .map(|one| &one.spec);
+        let folders = Vec::from_iter(specs.clone().flat_map(|spec| spec.extras().folders));
+        let is_own = !folders.is_empty()
+            && folders.iter().all(|one| one.node == me.id.to_string())
+            && specs.clone().all(|spec| spec.stays_together());
+        let is_calm =
+            data.step == Step::Stay && !data.lacks_voters && home.status == NodeStatus::Ready;
+        let is_fit = me.spec.availability == Availability::Active
+            && me.disk_trouble().is_none()
+            && me.facts.full_disks.is_empty();
+        (is_own && is_calm && is_fit).then_some(Self {
+            home: home.id,
+            folders,
+            restored_at: first.restore?.restored_at.as_secs(),
+            order: Order::MoveVolume {
+                service: first.service,
+                slot: first.slot,
+                node: Some(me.id),
+                rate_max: 0,
+            },
+        })
+    }
+
+    /// Whether no user has moved the data, or changed a folder since. `None`: that is not known.
+    async fn may_return(&self, storage: &Storage) -> Option<bool> {
+        for folder in &self.folders {
+            let (volume, path) = (
+                folder.anchor.strip_prefix(Folder::ANCHORS)?.to_owned(),
+                Path::new(&folder.path),
+            );
+            let anchor = storage.0.existing(&volume).await.ok()?;
+            let changed_at = files::usage(path, Duration::MAX)
+                .await
+                .ok()?
+                .changed_at
+                .max(path.metadata().ok()?.ctime().try_into().ok()?);
+            // A failed return leaves a mark with its sender.
+            let was_moved_away = CopyMark::of(&anchor.data)
+                .is_some_and(|mark| !mark.is_saved && mark.sent_by.is_none());
+            let is_chosen = storage
+                .run_data_job(self.home, DataJob::IsChosenHome { volume })
+                .await
+                .ok()?
+                != false;
+            if was_moved_away
+                || is_chosen
+                || changed_at > self.restored_at
+                || anchor.unmounted_folder().is_some()
+            {
+                tracing::info!(folder = %folder.path, "data stays away from its folder, because a user has moved it or changed the folder");
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_must_be_steady_for_longer_each_time() {
+        let (mut attempts, start) = (Attempts::default(), Instant::now());
+        let due = (0..500)
+            .filter(|second| attempts.is_due(*second != 50, start + Duration::from_secs(*second)));
+        assert_eq!(Vec::from_iter(due), [111, 232, 473]);
+    }
+}
