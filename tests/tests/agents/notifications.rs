@@ -137,3 +137,33 @@ fn a_message_goes_through_the_proxy_of_the_machine() {
             .ok_or(told)
     });
 }
+
+#[test]
+fn an_address_of_the_cluster_is_tested_and_outlives_the_machine_that_has_added_it() {
+    let ((url, texts), mut cluster) = (webhook(), Cluster::empty());
+    for at in 0..3 {
+        cluster.add_node();
+        cluster.found_or_join(at);
+    }
+    cluster.wait_until_all_ready();
+    cluster[0]
+        .shoal(&["notify", "add", "ntfy.sh/topic"])
+        .checked()
+        .expect_err("it has no scheme");
+    cluster[0]
+        .shoal(&["notify", "add", &url])
+        .refused(&["not added"]);
+    cluster[0].shoal(&["notify", "add", &url]).ok();
+    cluster.wait_until_in_sync(SOON);
+    cluster[0].cut_power();
+    let once = || match &texts.lock().expect("no panic")[..] {
+        [test, death] if test.contains("a test") && death.contains("n1 is down") => Ok(()),
+        texts => Err(format!("{texts:?}")),
+    };
+    within(SOON, "two messages", once);
+    always_for(QUIET, "no further message", once);
+    cluster[1].shoal(&["notify", "rm", &url]).ok();
+    cluster[1]
+        .shoal(&["notify", "test"])
+        .refused(&["no address"]);
+}

@@ -5,6 +5,8 @@ mod backups;
 mod cases;
 mod copies;
 mod data;
+mod differential;
+mod elsewhere;
 mod keeping;
 mod newest;
 mod recovery;
