@@ -8,17 +8,25 @@
 mod blocks;
 mod machines;
 
+use std::time::Duration;
+
+use shoal_tests::within;
+
 use blocks::{Block, read_page};
 use machines::Machines;
 
 /// Runs all blocks of a page, in order.
 fn follow(machines: &mut Machines, page: &str) {
     for block in read_page(page) {
-        match block {
-            Block::File { name, text } => machines.save(&name, &text),
-            Block::Commands { places, text, line } => {
-                machines.run(&places, &text, &format!("{page}:{line}"))
-            }
+        run(machines, page, block);
+    }
+}
+
+fn run(machines: &mut Machines, page: &str, block: Block) {
+    match block {
+        Block::File { name, text } => machines.save(&name, &text),
+        Block::Commands { places, text, line } => {
+            machines.run(&places, &text, &format!("{page}:{line}"))
         }
     }
 }
@@ -73,5 +81,21 @@ fn the_commands_of_the_first_hour_work() {
     let Some(mut machines) = Machines::new() else {
         return;
     };
-    follow(&mut machines, "docs/src/first-hour.md");
+    machines.make_image("vaultwarden/server");
+    machines.add_disk_and_ntfy();
+    for block in read_page("docs/src/first-hour.md") {
+        let protects = matches!(&block, Block::Commands { text, .. } if text.contains("--copies"));
+        run(&mut machines, "docs/src/first-hour.md", block);
+        if protects {
+            within(Duration::from_secs(120), "the app is protected", || {
+                let wanted = "shoal status | tee /dev/stderr | grep '2 of 2 copies.*backup .* ago.*https://vault.lan'";
+                machines.run_on(2, wanted).checked().map(drop)
+            });
+        }
+    }
+    let messages = machines.run_on(3, "cat /run/messages").out;
+    assert!(
+        messages.contains("a test") && messages.contains("pi-1 is down"),
+        "{messages}"
+    );
 }

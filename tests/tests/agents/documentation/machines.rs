@@ -76,7 +76,7 @@ impl Machines {
 
     /// Makes the image that the pages use, because the machines can't reach an image registry. Its containers answer on
     /// port 80.
-    fn make_image(&self, name: &str) {
+    pub(crate) fn make_image(&self, name: &str) {
         for machine in ALL {
             let page = "hostname >/www/index.html";
             self.lab
@@ -114,6 +114,10 @@ impl Machines {
         for machine in &places.at {
             let commands = commands
                 .replace("TOKEN", &self.token)
+                .replace(
+                    "https://ntfy.sh/",
+                    &format!("ntfy+http://{}:8099/cgi-bin/ntfy/", self.lab.address(3)),
+                )
                 .replace("192.168.1.200", &self.lab.address(200));
             let said = self.run_on(*machine, &commands);
             if said.status != 0 {
@@ -141,6 +145,16 @@ impl Machines {
         assert_eq!(said.out.trim(), "root@pi-2: joined the cluster as pi-2");
     }
 
+    /// Gives pi-1 a second disk, and starts a server on pi-3 in place of ntfy. It appends the messages to `/run/messages`.
+    pub(crate) fn add_disk_and_ntfy(&self) {
+        self.run_on(1, "mount -t tmpfs usb /mnt; mkdir /mnt/usb")
+            .ok();
+        let server = r"mkdir -p /run/www/cgi-bin; cd /run/www/cgi-bin
+printf '#!/bin/sh\ncat >>/run/messages; echo Content-Type: text/plain; echo' >ntfy; chmod +x ntfy
+busybox httpd -p 8099 -h /run/www >/dev/null 2>&1";
+        self.run_on(3, server).ok();
+    }
+
     /// Lets the machines find pi-1 by its name, as a home router does.
     pub(crate) fn resolve_names(&self) {
         let line = format!("{} pi-1", self.lab.address(1));
@@ -158,7 +172,7 @@ impl Machines {
     }
 
     /// Runs commands in the reader's folder on a machine.
-    fn run_on(&self, machine: usize, commands: &str) -> shoal_tests::Said {
+    pub(crate) fn run_on(&self, machine: usize, commands: &str) -> shoal_tests::Said {
         let home = self.home.display();
         let unit = concat!(
             env!("CARGO_MANIFEST_DIR"),
