@@ -233,7 +233,13 @@ fn is_confined(file: &FilePlan, drafts: &[Draft]) -> bool {
         .peekable();
     file.is_secret
         && users.peek().is_some()
-        && users.all(|spec| !spec.task_template.placement.constraints.is_empty())
+        && users.all(|spec| {
+            spec.task_template
+                .placement
+                .constraints
+                .iter()
+                .any(|one| one != ServiceSpec::EXTRAS_CONSTRAINT)
+        })
 }
 
 fn targets(references: &[impl FileReference], name: &str, folder: &str) -> Vec<String> {
