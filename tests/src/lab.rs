@@ -327,7 +327,7 @@ impl Lab {
         self.docker(machine, &arguments).ok();
     }
 
-    /// The names of the task containers that run on a machine's engine, sorted.
+    /// The names of the tasks whose containers run on a machine's engine, sorted.
     ///
     /// # Errors
     /// If the engine does not answer.
@@ -335,7 +335,13 @@ impl Lab {
         let label = "label=com.docker.swarm.task";
         let said = self.engine(
             machine,
-            &["ps", "--filter", label, "--format", "{{.Names}}"],
+            &[
+                "ps",
+                "--filter",
+                label,
+                "--format",
+                r#"{{.Label "com.docker.swarm.task.name"}}"#,
+            ],
         );
         let mut names: Vec<String> = said.checked()?.lines().map(str::to_owned).collect();
         names.sort();

@@ -42,7 +42,7 @@ networks:
         &format!("shoal compose -p hole -f {} up -d", file.display()),
     );
     is_reached_from_the_lan(
-        &Container::find(lab, 2, "hole_fixed"),
+        &Container::find(lab, 2, "hole-fixed-1"),
         &format!("{lan}.209"),
     );
     let addresses = ALL.map(|machine| {
