@@ -194,6 +194,24 @@ fn a_restarted_agent_adopts_its_tasks() {
 }
 
 #[test]
+fn a_restarted_agent_waits_for_another_whose_goodbye_it_has_missed() {
+    let mut world = World::cluster(3, Profile::Lan, 9);
+    deploy(&mut world, 0, "web", 12);
+    runs(&mut world, "web", 12, SECOND * 3);
+    world.run_for(SECOND * 30);
+    let before = world.running_tasks("web");
+    for index in [0, 1] {
+        world.input(index, Input::StopAgent);
+        world.run_until(SECOND * 5, |world| world.stopped().contains(&index));
+    }
+    world.boot(0);
+    world.run_for(SECOND * 20);
+    assert_eq!(world.running_tasks("web"), before);
+    world.run_for(SECOND * 30);
+    assert!(world.running_tasks("web").len() > before.len());
+}
+
+#[test]
 fn drained_and_leaving_nodes_hand_their_tasks_over_before_they_stop() {
     let mut world = World::cluster(3, Profile::Lan, 9);
     deploy(&mut world, 0, "web", 6);

@@ -47,6 +47,8 @@ pub(crate) struct Presence {
     /// Usually these are few, and only they are checked for deadlines.
     restless: BTreeSet<NodeId>,
     boot_ends: Duration,
+    /// Until then, a node that went away before this agent started may still come back in time.
+    earlier_absences_end: Duration,
     away_limit: Duration,
     announce_delay: Duration,
     /// Grows when a node comes up, restarts or goes down, or counts differently as time passes.
@@ -61,6 +63,7 @@ impl Presence {
             nodes: Others::default(),
             restless: BTreeSet::new(),
             boot_ends: now.saturating_add(timing.boot_grace),
+            earlier_absences_end: now.saturating_add(timing.away_limit),
             away_limit: timing.away_limit,
             announce_delay: timing.announce_delay,
             revision: 0,
@@ -84,7 +87,7 @@ impl Presence {
     pub(crate) fn without(mut self, me: &NodeId, now: Duration) -> Self {
         self.nodes.remove(me);
         self.restless.remove(me);
-        self.boot_ends = now;
+        (self.boot_ends, self.earlier_absences_end) = (now, now);
         self
     }
 
@@ -279,6 +282,7 @@ impl Presence {
             }
             Some(known) if known.was_heard => NodeStatus::Down,
             _ if now < self.boot_ends => NodeStatus::Unknown,
+            _ if phase == Phase::Away && now < self.earlier_absences_end => NodeStatus::Away,
             _ => NodeStatus::Down,
         }
     }
@@ -311,7 +315,10 @@ impl Presence {
         let former = self
             .restless()
             .filter_map(|(_, known)| known.former.map(|(_, until)| until));
-        let boot = (self.boot_ends > now).then_some(self.boot_ends);
+        let misses_one = self.restless().any(|(_, known)| !known.was_heard);
+        let boot = std::iter::once(self.boot_ends)
+            .chain(misses_one.then_some(self.earlier_absences_end))
+            .filter(|end| *end > now);
         let unknown = self
             .restless()
             .map(|(_, known)| known.unknown_until)
