@@ -72,8 +72,8 @@ async fn a_long_line_comes_in_pieces() {
 #[tokio::test]
 async fn a_flood_of_log_lines_neither_fills_the_disk_nor_blocks_the_task() {
     let mut machine = Machine::new();
-    let line = "head -c 100000000 /dev/zero | tr '\\0' '\\n' | sed 's/^/0123456789012345678/' \
-                | head -c 100000000; echo; echo last";
+    // With their time stamps, these lines are over five times what a log may hold.
+    let line = "yes 0123456789012345678 | head -c 20000000; echo; echo last";
     let task = machine.start(shell(line));
     assert_eq!(machine.exit(task).await.0, 0);
     let sizes = std::fs::read_dir(machine.folder_of(task))
