@@ -142,7 +142,6 @@ impl EngineClient {
     ) -> Result<Value, EngineRefusal> {
         let refusal = |status, message: String| EngineRefusal { status, message };
         let docker = self.now().ok_or_else(absent)?;
-        let docker = docker.with_request_modifier(super::pulling::url_safe);
         let credentials = credentials.and_then(|known| known.docker());
         let asked = docker.inspect_registry_image(image, credentials);
         let answer = timeout(REGISTRY_TIME_MAX, asked).await;

@@ -246,6 +246,7 @@ impl Watcher {
         let ensure = self.shared.images.ensure(
             &engine,
             &self.launch.spec.container().image,
+            Some(self.launch.template),
             credentials,
             tell,
         );

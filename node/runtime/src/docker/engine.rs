@@ -2,6 +2,7 @@
 
 use std::{
     fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
     time::{Duration, UNIX_EPOCH},
@@ -62,6 +63,29 @@ impl Engine {
         &self.socket
     }
 
+    /// Whether the engine would mount something else for this path, as Snap's Docker does outside of a few folders.
+    pub(super) async fn sees_otherwise(&self, path: &Path) -> bool {
+        let comparing = async {
+            let connection = tokio::net::UnixStream::connect(&self.socket).await.ok()?;
+            let process = PathBuf::from(format!("/proc/{}", connection.peer_cred().ok()?.pid()?));
+            // systemd or a proxy may have opened the socket.
+            fs::read(process.join("comm"))
+                .ok()
+                .filter(|name| name == b"dockerd\n")?;
+            let path = path.canonicalize().ok()?;
+            let identity = |path: &Path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
+            Some(
+                match identity(&process.join("root").join(path.strip_prefix("/").ok()?)) {
+                    Ok(seen) => seen != identity(&path).ok()?,
+                    Err(error) => {
+                        error.kind() == io::ErrorKind::NotFound && process.join("root").exists()
+                    }
+                },
+            )
+        };
+        comparing.await.unwrap_or(false)
+    }
+
     /// When the engine started (wall time). Docker then writes a file beside its socket. `None`: there is no such file.
     pub(super) fn started_at(&self) -> Option<Duration> {
         let file = fs::metadata(self.socket.with_extension("pid")).ok()?;
@@ -79,10 +103,12 @@ impl Engine {
             Docker::connect_with_unix(&path, ANSWER_TIME_MAX.as_secs(), API_DEFAULT_VERSION);
         let docker = docker.map_err(|error| self.reason_of(&error))?;
         let docker = self.answer(limit, docker.negotiate_version()).await?;
+        let version = docker.client_version();
+        let docker = docker
+            .with_request_modifier(move |request| super::requests::corrected(request, version));
         let info = self.answer(limit, docker.info()).await?;
         let engine_version = self.answer(limit, docker.version()).await?;
         let socket = self.socket.clone();
-        let version = docker.client_version();
         if version < OLDEST {
             return Err(NoEngine::TooOld { socket, version });
         }

@@ -67,7 +67,7 @@ impl EngineFacts {
         let state = swarm.and_then(|swarm| swarm.local_node_state);
         let state = state.map(|state| state.to_string()).unwrap_or_default();
         Self {
-            architecture: word_of(info.architecture.as_deref().unwrap_or_default()).to_owned(),
+            architecture: architecture(info, version).to_owned(),
             nano_cpus: info.ncpu.unwrap_or(0).saturating_mul(1_000_000_000),
             memory_bytes: info.mem_total.unwrap_or(0),
             version: info.server_version.clone().unwrap_or_default(),
@@ -80,6 +80,18 @@ impl EngineFacts {
             limits_memory,
             keeps_containers: is_podman || info.live_restore_enabled == Some(true),
         }
+    }
+}
+
+/// The architecture of the images that the engine pulls. Raspberry Pi OS with 32 bits has a kernel with 64.
+fn architecture<'a>(info: &'a SystemInfo, version: &SystemVersion) -> &'a str {
+    match (
+        word_of(info.architecture.as_deref().unwrap_or_default()),
+        version.arch.as_deref(),
+    ) {
+        ("arm64", Some("arm")) => "arm/v7",
+        ("amd64", Some("386")) => "386",
+        (of_kernel, _) => of_kernel,
     }
 }
 
@@ -146,6 +158,8 @@ mod tests {
         let docker = SystemVersion::default();
         let facts = EngineFacts::of(&info, &docker);
         assert_eq!(facts.architecture, "arm64");
+        let narrow = serde_json::from_str(r#"{"Arch": "arm"}"#).unwrap();
+        assert_eq!(EngineFacts::of(&info, &narrow).architecture, "arm/v7");
         assert_eq!((facts.nano_cpus, facts.memory_bytes), (4_000_000_000, 1000));
         assert_eq!(facts.labels["disk"], "ssd");
         assert_eq!(facts.labels["plain"], "");

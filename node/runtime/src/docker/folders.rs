@@ -107,6 +107,11 @@ impl Watcher {
             let found =
                 tokio::task::spawn_blocking(move || locate(&Anchor(&data), &wanted, is_own)).await;
             let root = found.map_err(io::Error::from).flatten().map_err(failure)?;
+            if self.shared.engine.sees_otherwise(&root).await {
+                return Err(failure(io::Error::other(
+                    "the container engine sees another folder there. With Snap's Docker, move the app below /home, or install Docker with apt",
+                )));
+            }
             // This fails unless an empty folder has just arrived.
             let _ = fs::remove_file(root.join(EMPTY));
             // The engine's mounts are in the same order as those of the spec.

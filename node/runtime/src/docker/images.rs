@@ -16,10 +16,11 @@ use tokio::{
 use super::{
     credentials::Credentials,
     error::EngineError,
+    failed_pulls::{Attempt, FailedPulls},
     image_fit::{NoImage, fits},
     image_source::{ImageSource, Order, Progress},
     local_images::{self, EngineImages, ImageName},
-    pulling::pull,
+    pulling::{PullError, pull},
 };
 use crate::{BoxFuture, Change};
 
@@ -28,6 +29,9 @@ const FETCHES_MAX: usize = 3;
 /// The time between two reports of a task's progress. Each one is sent to all nodes.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
+/// How long a pull waits for credentials from other nodes before it tries without.
+const CREDENTIALS_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// Looks up the credentials for an image's registry.
 type FindCredentials<'a> = BoxFuture<'a, Option<Credentials>>;
 
@@ -35,6 +39,7 @@ type FindCredentials<'a> = BoxFuture<'a, Option<Credentials>>;
 pub(super) struct Images {
     others: Arc<dyn ImageSource>,
     fetches: Semaphore,
+    failed: FailedPulls,
     /// For each image that tasks wait for: the lock of the task that fetches it, and the progress.
     wanted: InUse<String, (Mutex<()>, Progress)>,
 }
@@ -45,6 +50,7 @@ impl Images {
             others,
             fetches: Semaphore::new(FETCHES_MAX),
             wanted: InUse::default(),
+            failed: FailedPulls::default(),
         }
     }
 
@@ -54,6 +60,7 @@ impl Images {
         &self,
         engine: &EngineImages,
         image: &str,
+        template: Option<u64>,
         credentials: FindCredentials<'_>,
         tell: impl Fn(Change),
     ) -> Result<String, NoImage> {
@@ -68,7 +75,13 @@ impl Images {
                 let credentials = credentials.shared();
                 loop {
                     match self
-                        .fetch(engine, image, credentials.clone().boxed(), &wanted.1)
+                        .fetch(
+                            engine,
+                            image,
+                            template,
+                            credentials.clone().boxed(),
+                            &wanted.1,
+                        )
                         .await
                     {
                         Err(NoImage::Refused(_)) if self.others.wait_for_uplink(image).await => {}
@@ -98,6 +111,7 @@ impl Images {
         &self,
         engine: &EngineImages,
         image: &str,
+        template: Option<u64>,
         credentials: FindCredentials<'_>,
         progress: &Progress,
     ) -> Result<(), NoImage> {
@@ -120,7 +134,8 @@ impl Images {
         };
         if before != Ok(true) {
             match (
-                pull_with(&engine.docker, image, credentials, progress).await,
+                self.pull(&engine.docker, image, template, credentials, progress)
+                    .await,
                 before,
             ) {
                 (Err(NoImage::Refused(of_registry)), Err(reason)) => {
@@ -142,8 +157,68 @@ impl Images {
                 (pulled, _) => pulled?,
             }
         }
+        self.failed.forget(image);
         self.others.note_fetched(engine, image).await;
         Ok(())
+    }
+
+    /// Pulls with credentials first, because registries allow fewer pulls without. Expired ones don't hinder a public image.
+    async fn pull(
+        &self,
+        docker: &Docker,
+        image: &str,
+        template: Option<u64>,
+        credentials: FindCredentials<'_>,
+        progress: &Progress,
+    ) -> Result<(), NoImage> {
+        let finding = credentials.shared();
+        let credentials = tokio::time::timeout(CREDENTIALS_TIME_MAX, finding.clone())
+            .await
+            .ok()
+            .flatten();
+        let attempt = Attempt {
+            image,
+            template,
+            credentials,
+        };
+        if let Some(reason) = self.failed.objection(&attempt) {
+            return Err(NoImage::Refused(reason));
+        }
+        tracing::info!(%image, "pulling an image");
+        progress.set("its registry", 0, 0);
+        let with = |credentials: Option<&Credentials>| {
+            pull(
+                docker,
+                image,
+                credentials.and_then(Credentials::docker),
+                progress,
+            )
+        };
+        let mut pulled = with(attempt.credentials.as_ref()).await;
+        if let Err(PullError {
+            reason: NoImage::Refused(_),
+            is_counted,
+        }) = pulled
+        {
+            pulled = match (&attempt.credentials, finding.await) {
+                (None, Some(late)) => with(Some(&late)).await,
+                (Some(_), _) if !is_counted => match with(None).await {
+                    Err(PullError {
+                        is_counted: false, ..
+                    }) => pulled,
+                    without => without,
+                },
+                _ => pulled,
+            };
+        }
+        if let Err(PullError {
+            reason: NoImage::Refused(reason),
+            is_counted: true,
+        }) = &pulled
+        {
+            self.failed.add(attempt, reason);
+        }
+        pulled.map_err(|error| error.reason)
     }
 }
 
@@ -160,24 +235,6 @@ async fn usable(engine: &EngineImages, image: &str) -> Result<Option<String>, No
             "image {image}: {}",
             trouble.message()
         ))),
-    }
-}
-
-/// Credentials are looked up only if the pull without them was refused.
-async fn pull_with(
-    docker: &Docker,
-    image: &str,
-    credentials: FindCredentials<'_>,
-    progress: &Progress,
-) -> Result<(), NoImage> {
-    tracing::info!(%image, "pulling an image");
-    progress.set("its registry", 0, 0);
-    match pull(docker, image, None, progress).await {
-        Err(NoImage::Refused(reason)) => match credentials.await.and_then(|found| found.docker()) {
-            Some(credentials) => pull(docker, image, Some(credentials), progress).await,
-            None => Err(NoImage::Refused(reason)),
-        },
-        other => other,
     }
 }
 

@@ -225,6 +225,13 @@ impl EngineImages {
         }
     }
 
+    /// Whether images of this architecture run here without an emulator or a 32-bit mode.
+    #[must_use]
+    pub fn is_native(&self, architecture: &str) -> bool {
+        use shoal_host::architecture::{family, word_of};
+        architecture.is_empty() || family(word_of(architecture)) == family(&self.architecture)
+    }
+
     /// The folder in which the engine keeps its images.
     pub async fn folder(&self) -> Option<PathBuf> {
         containerd_store::image_folder(&self.docker.info().await.ok()?)

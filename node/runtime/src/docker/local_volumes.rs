@@ -232,6 +232,7 @@ impl EngineClient {
             .ensure(
                 &shared.images_of(&docker),
                 image,
+                None,
                 shared.credentials.find(service),
                 drop,
             )

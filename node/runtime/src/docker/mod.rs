@@ -21,6 +21,7 @@ mod engine;
 mod error;
 mod extras;
 mod facts;
+mod failed_pulls;
 mod fenced;
 mod folders;
 mod freezer;
@@ -54,6 +55,7 @@ mod preparing;
 mod pulling;
 mod quiet_tasks;
 mod ranges;
+mod requests;
 mod safe_filling;
 #[cfg(test)]
 mod samples;

@@ -239,7 +239,14 @@ pub(super) async fn subnets(
 
 /// The ranges to which this machine has a route.
 pub(super) fn routed(counts: impl Fn(&str) -> bool) -> Vec<Ipv4Net> {
-    ranges::routed(&routes(), counts)
+    let main = routes();
+    let mut all =
+        ranges::routed_by_rules(&std::fs::read_to_string("/proc/net/fib_trie").unwrap_or_default());
+    // Some admins copy the main table.
+    let copied = ranges::routed(&main, |_| true);
+    all.retain(|range| !copied.contains(range));
+    all.extend(ranges::routed(&main, counts));
+    all
 }
 
 /// The machine's routes, as the kernel prints them. If they can't be read, the engine still does its own check.

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use axum::http::HeaderValue;
-use bollard::{
-    BollardRequest, Docker, auth::DockerCredentials, query_parameters::CreateImageOptionsBuilder,
-};
+use bollard::{Docker, auth::DockerCredentials, query_parameters::CreateImageOptionsBuilder};
 use futures_util::StreamExt;
 use tokio::time::timeout;
 
@@ -16,12 +13,18 @@ use super::{
 /// A pull is cancelled if it makes no progress for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 
+pub(super) struct PullError {
+    pub(super) reason: NoImage,
+    /// Whether the registry may have counted the pull against its limit, or has said that the limit is reached.
+    pub(super) is_counted: bool,
+}
+
 pub(super) async fn pull(
     docker: &Docker,
     image: &str,
     credentials: Option<DockerCredentials>,
     progress: &Progress,
-) -> Result<(), NoImage> {
+) -> Result<(), PullError> {
     // Without a tag, an engine would pull all tags.
     let (name, tag) = match ImageName::of(image) {
         ImageName {
@@ -33,11 +36,10 @@ pub(super) async fn pull(
         .from_image(name)
         .tag(tag)
         .build();
-    let docker = docker.clone().with_request_modifier(url_safe);
     let mut steps = docker.create_image(Some(options), None, credentials);
     // The bytes that have arrived of each layer, and its size.
     let mut layers = BTreeMap::new();
-    loop {
+    let reason = loop {
         match timeout(SILENCE_MAX, steps.next()).await {
             Ok(None) => return Ok(()),
             Ok(Some(Ok(step))) => {
@@ -56,34 +58,24 @@ pub(super) async fn pull(
                 progress.set("its registry", done, size);
             }
             Ok(Some(Err(error))) => {
-                return Err(match EngineError::of(&error) {
+                break match EngineError::of(&error) {
                     EngineError::Unreachable => NoImage::Unreachable,
                     trouble => NoImage::Refused(format!(
                         "No such image: {image}, and it can't be pulled: {}",
                         trouble.message()
                     )),
-                });
+                };
             }
             Err(_) => {
                 let minutes = SILENCE_MAX.as_secs() / 60;
-                return Err(NoImage::Refused(format!(
+                break NoImage::Refused(format!(
                     "No such image: {image}, and its pull made no progress for {minutes} minutes"
-                )));
+                ));
             }
         }
-    }
-}
-
-/// Corrects the credentials in a request: bollard encodes them with the standard alphabet
-/// of base64, but engines expect the URL-safe one.
-pub(super) fn url_safe(mut request: BollardRequest) -> BollardRequest {
-    if let Some(header) = request.headers_mut().get_mut("X-Registry-Auth") {
-        let text = header.to_str().unwrap_or_default();
-        let safe = text.replace('+', "-").replace('/', "_");
-        if let Ok(safe) = HeaderValue::from_str(&safe) {
-            *header = safe;
-            header.set_sensitive(true);
-        }
-    }
-    request
+    };
+    // Docker reports its first step when it has the manifest. With containerd's store, the error may be faster.
+    let is_counted = matches!(&reason, NoImage::Refused(words) if !layers.is_empty()
+        || ["toomanyrequests", "Too Many Requests", "rate limit", "/blobs/", "failed to copy", "no matching manifest"].iter().any(|sign| words.contains(sign)));
+    Err(PullError { reason, is_counted })
 }

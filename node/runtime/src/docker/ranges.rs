@@ -127,6 +127,26 @@ pub(super) fn routed(table: &str, counts: impl Fn(&str) -> bool) -> Vec<Ipv4Net>
         .collect()
 }
 
+/// The private ranges in routing tables beside the usual ones, where Tailscale keeps the subnets of other sites. `tables` is
+/// the content of /proc/net/fib_trie.
+pub(super) fn routed_by_rules(tables: &str) -> Vec<Ipv4Net> {
+    let (mut counts, mut address) = (false, None);
+    let found = tables.lines().filter_map(|line| {
+        match Vec::from_iter(line.split_whitespace())[..] {
+            [name, ..] if !line.starts_with(' ') => counts = name == "Id",
+            ["|--", leaf] => address = leaf.parse().ok().filter(Ipv4Addr::is_private),
+            [length, _, "UNICAST"] if counts => {
+                return Ipv4Net::new(address?, length.strip_prefix('/')?.parse().ok()?).ok();
+            }
+            _ => {}
+        }
+        None
+    });
+    found
+        .filter(|net| net.prefix_len() >= ROUTED_PREFIX_MIN)
+        .collect()
+}
+
 /// The gateway of the default route. `table` is the content of /proc/net/route.
 pub(super) fn default_gateway(table: &str) -> Option<Ipv4Addr> {
     let mut rows = table.lines().skip(1).map(|row| {
@@ -253,6 +273,9 @@ mod tests {
             nonsense\n";
         assert_eq!(routed(table, |_| true), [net("192.168.0.0/24")]);
         assert!(routed(table, |interface| interface != "eth0").is_empty());
+        let tables = "Id 52:\n  +-- 0.0.0.0/1 2 0 2\n     |-- 10.7.0.0\n        /16 link UNICAST\n     |-- 10.8.0.0\n        /16 universe THROW\n     \
+            |-- 100.64.0.9\n        /32 link UNICAST\nLocal:\n  |-- 10.9.0.0\n     /16 link UNICAST\n";
+        assert_eq!(routed_by_rules(tables), [net("10.7.0.0/16")]);
         assert_eq!(default_gateway(table), Some([192, 168, 0, 1].into()));
         assert_eq!(default_gateway("Iface\nnonsense\n"), None);
     }

@@ -122,7 +122,8 @@ async fn answer(State(fake): State<Fake>, request: Request) -> Response {
     // Remove the version from the path.
     let path = match path.strip_prefix("/v1.") {
         Some(rest) => rest.trim_start_matches(|one: char| one.is_ascii_digit()),
-        None => path.as_str(),
+        None if path == "/version" => path.as_str(),
+        None => return refuse(StatusCode::BAD_REQUEST, "the request has no version"),
     };
     if path.starts_with("/volumes/") {
         return volumes::answer(&fake, path, request).await;

@@ -198,6 +198,9 @@ impl ImageSource for ImageFetcher {
                 .filter(|(_, found)| found.is_built)
                 .find_map(misfit);
             holders.retain(|holder| misfit(holder).is_none());
+            prefer_native(&mut holders, order, |architecture| {
+                engine.is_native(architecture)
+            });
             let is_near = |node: &NodeId| {
                 provider == Some(*node) || calls.round_trip(*node).is_some_and(|time| time < NEAR)
             };
@@ -240,6 +243,21 @@ impl ImageSource for ImageFetcher {
     }
 }
 
+/// An image for another processor is the last resort: the registry or another node may have one for this.
+fn prefer_native(
+    holders: &mut Vec<(NodeId, Found)>,
+    order: Order,
+    is_native: impl Fn(&str) -> bool,
+) {
+    let has_native = holders
+        .iter()
+        .any(|(_, found)| is_native(&found.architecture));
+    holders.retain(|(_, found)| {
+        is_native(&found.architecture)
+            || (!has_native && (found.is_built || order == Order::AfterRegistry))
+    });
+}
+
 /// The holders in this zone, or else all.
 fn nearest(calls: &Calls, holders: &[NodeId]) -> Vec<NodeId> {
     let (far, near): (Vec<_>, Vec<_>) = holders
@@ -247,4 +265,28 @@ fn nearest(calls: &Calls, holders: &[NodeId]) -> Vec<NodeId> {
         .copied()
         .partition(|node| calls.view.borrow().is_distant(*node));
     if near.is_empty() { far } else { near }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_for_another_processor_comes_after_the_registry_and_other_nodes() {
+        let left = |order, all: &[&str]| {
+            let found = |architecture: &&str| Found {
+                architecture: (*architecture).to_owned(),
+                ..Found::default()
+            };
+            let mut holders = Vec::from_iter(
+                all.iter()
+                    .map(|one| (NodeId::from_bytes([1; 16]), found(one))),
+            );
+            prefer_native(&mut holders, order, |architecture| architecture == "amd64");
+            String::from_iter(holders.into_iter().map(|(_, found)| found.architecture))
+        };
+        assert_eq!(left(Order::BeforeRegistry, &["386"]), "");
+        assert_eq!(left(Order::AfterRegistry, &["386"]), "386");
+        assert_eq!(left(Order::AfterRegistry, &["386", "amd64"]), "amd64");
+    }
 }
