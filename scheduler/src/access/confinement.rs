@@ -19,7 +19,7 @@ const FILES_MAX: usize = 50;
 /// The maximum number of bytes that templates may copy from labels into the spec of a task.
 const FILLED_IN_BYTES_MAX: usize = 256 << 10;
 /// Settings that affect only the service itself, or that are checked below.
-const LABELS_FOR_NON_ADMINS: [&str; 23] = [
+const LABELS_FOR_NON_ADMINS: [&str; 24] = [
     ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
     ServiceSpec::DATA_LABEL,
@@ -38,6 +38,7 @@ const LABELS_FOR_NON_ADMINS: [&str; 23] = [
     ServiceSpec::PROXY_LABEL,
     ServiceSpec::REPLACE_AFTER_LABEL,
     ServiceSpec::SCHEDULE_LABEL,
+    ServiceSpec::SCHEME_LABEL,
     ServiceSpec::SINGLETON_LABEL,
     ServiceSpec::SOCKET_LABEL,
     ServiceSpec::STOP_AFTER_LABEL,

@@ -12,7 +12,7 @@ use super::Standing;
 pub enum Fitness {
     /// It serves all ports.
     Good,
-    /// Another program of its machine has a published port.
+    /// Another program of its machine has a published port, or a firewall hides one.
     ClosedPorts,
     /// It is drained.
     Drained,

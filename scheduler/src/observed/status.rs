@@ -65,8 +65,8 @@ numbered!(Refusal { 1 service required, 2 slot required, 3 template, 4 reason })
 /// The maximum number of ports that a node may report.
 pub const PORTS_MAX: usize = 64;
 
-/// A published port on which a node can't listen, a website for which it can't get a certificate, a network whose
-/// range of addresses it can't have, or its disk, if it can't write to it. The node reports this until it can.
+/// A published port that is closed on a node, a website for which it can't get a certificate, a network that does not fully
+/// work on it, or its disk, if it can't write to it. The node reports this for as long as it lasts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortTrouble {
     /// The port. 0 for a network and for the disk.

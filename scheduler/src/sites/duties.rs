@@ -119,6 +119,25 @@ pub fn duties(view: &ClusterView, unused: &Unused, now: Duration) -> Vec<Duty> {
     duties
 }
 
+/// The hosts whose certificates are not due yet, and that this node would renew if their ACME server asked for it.
+#[must_use]
+pub fn in_care(view: &ClusterView, now: Duration) -> BTreeMap<String, Issuer> {
+    let knows_all = view
+        .nodes
+        .values()
+        .all(|node| node.status != NodeStatus::Unknown);
+    let mut hosts = issuers(view);
+    hosts.retain(|host, issuer| {
+        let Issuer::Acme(url) = &*issuer else {
+            return false;
+        };
+        let keeper = account(view, url)
+            .and_then(|(key, _)| turn(view, host, now, |node| key.readers.contains(node)));
+        knows_all && keeper == Some(view.this_node) && is_certified(view, host, issuer, now)
+    });
+    hosts
+}
+
 /// How long it takes until the next certificate has to be replaced. Returns `None` if no certificate is due later than
 /// now.
 #[must_use]

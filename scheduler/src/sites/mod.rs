@@ -16,7 +16,7 @@ mod secret;
 mod state;
 mod troubles;
 
-pub use duties::{Duty, Unused, duties, next_renewal, unused};
+pub use duties::{Duty, Unused, duties, in_care, next_renewal, unused};
 pub use issuer::{Issuer, issuers};
 pub use secret::{SiteSecret, account, authority, certificate};
 pub use state::{Answer, CertificateFacts, Health, SiteState, states};

@@ -166,7 +166,10 @@ pub fn states(
             };
             let mut troubles = Vec::from_iter(
                 [
-                    closed(view, port).map(|words| (Health::Broken, words)),
+                    closed(view, port).map(|(is_everywhere, words)| match is_everywhere {
+                        true => (Health::Broken, words),
+                        false => (Health::Warning, words),
+                    }),
                     of_certificate,
                     unanswered.clone(),
                 ]

@@ -103,20 +103,31 @@ fn published(view: &ClusterView, port: u16) -> Option<String> {
     Some(port_taken(port, &publisher.spec.name))
 }
 
-/// Why no machine serves sites on a port.
-pub(super) fn closed(view: &ClusterView, port: u16) -> Option<String> {
-    let is_closed = |node: &NodeView| {
-        node.port_troubles
-            .iter()
-            .any(|one| one.is_of_port() && (one.port, one.protocol) == (port, Protocol::Tcp))
-    };
-    let is_closed = view
+/// Whether a port of sites is closed on all machines, and why. `None`: it is open on all.
+pub(super) fn closed(view: &ClusterView, port: u16) -> Option<(bool, String)> {
+    if let Some(words) = published(view, port) {
+        return Some((true, words));
+    }
+    let ready = view
         .nodes
         .values()
-        .filter(|node| node.status == NodeStatus::Ready)
-        .all(is_closed);
-    published(view, port)
-        .or_else(|| is_closed.then(|| format!("no machine can listen on port {port}")))
+        .filter(|node| node.status == NodeStatus::Ready);
+    let reports = Vec::from_iter(ready.map(|node| {
+        let mut troubles = node.port_troubles.iter();
+        let found = troubles
+            .find(|one| one.is_of_port() && (one.port, one.protocol) == (port, Protocol::Tcp))?;
+        Some(format!("{}: {:.300}", node.hostname, found.words))
+    }));
+    let (first, is_everywhere) = (reports.iter().flatten().next()?, !reports.contains(&None));
+    let all = if is_everywhere {
+        "all machines, such as "
+    } else {
+        ""
+    };
+    Some((
+        is_everywhere,
+        format!("port {port} is closed on {all}{first}"),
+    ))
 }
 
 /// Why a node could not get or open the certificate of a host.

@@ -6,7 +6,7 @@ use super::{ServiceSpec, SpecError};
 /// The beginning of the names of Shoal's own labels.
 const OWN: &str = "shoal.";
 /// The labels of a service that change what Shoal does.
-const SETTINGS: [&str; 25] = [
+const SETTINGS: [&str; 26] = [
     ServiceSpec::ACME_LABEL,
     ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
@@ -27,6 +27,7 @@ const SETTINGS: [&str; 25] = [
     ServiceSpec::PROXY_LABEL,
     ServiceSpec::REPLACE_AFTER_LABEL,
     ServiceSpec::SCHEDULE_LABEL,
+    ServiceSpec::SCHEME_LABEL,
     ServiceSpec::SINGLETON_LABEL,
     ServiceSpec::SOCKET_LABEL,
     ServiceSpec::STOP_AFTER_LABEL,
@@ -83,6 +84,7 @@ impl ServiceSpec {
             });
         }
         self.check_allow()?;
+        self.check_scheme()?;
         let held = before.map(|before| &before.container().labels);
         let is_new = |label: &&String| held.is_none_or(|held| !held.contains_key(*label));
         let mut misplaced = self.container().labels.keys().filter(is_new);

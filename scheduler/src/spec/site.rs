@@ -113,6 +113,25 @@ impl ServiceSpec {
         port.filter(|port| *port > 0)
     }
 
+    /// The label for Compose's `x-shoal.scheme`: whether the tasks speak `http` or `https` on the port of their sites.
+    pub const SCHEME_LABEL: &'static str = "shoal.scheme";
+
+    /// Whether the tasks expect TLS on the port of their sites.
+    #[must_use]
+    pub fn site_speaks_tls(&self) -> bool {
+        self.labels
+            .get(Self::SCHEME_LABEL)
+            .is_some_and(|scheme| scheme == "https")
+    }
+
+    pub(super) fn check_scheme(&self) -> Result<(), SpecError> {
+        let read = self.read_label(Self::SCHEME_LABEL, |scheme| match scheme {
+            "http" | "https" => Ok(()),
+            _ => Err("write http or https. gRPC works with both".to_owned()),
+        });
+        read.map(drop)
+    }
+
     /// The name of the secret with the certificate of the sites and its key. `None`: the cluster gets one by itself.
     #[must_use]
     pub fn certificate(&self) -> Option<&str> {

@@ -37,6 +37,7 @@ impl Stack<'_> {
             (ServiceSpec::PROXY_LABEL, text("proxy-protocol")),
             (ServiceSpec::HOST_LABEL, list(shoal.texts_of("host"))),
             (ServiceSpec::PORT_LABEL, number("port")),
+            (ServiceSpec::SCHEME_LABEL, text("scheme")),
             (ServiceSpec::CERTIFICATE_LABEL, certificate),
             (ServiceSpec::ACME_LABEL, text("acme")),
             // An empty list is refused. Without the label, it would open the site.

@@ -131,6 +131,7 @@ static SHOAL: Schema = Schema {
         full("certificate", Kind::Text),
         full("acme", Kind::Text),
         full("allow", Kind::Texts),
+        full("scheme", Kind::Choice(&["http", "https"])),
         full("stop_after", Kind::Duration),
         full("replace_after", Kind::Duration),
         full("singleton", Kind::Bool),

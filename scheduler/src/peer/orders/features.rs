@@ -12,6 +12,7 @@ pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderEr
     }
     let (level, what) = match spec.label_of_level_one() {
         _ if spec.extras().is_one_off => (ServiceSpec::RECOVERY_LEVEL, "`compose run`"),
+        _ if spec.site_speaks_tls() => (ServiceSpec::RECOVERY_LEVEL, ServiceSpec::SCHEME_LABEL),
         _ if spec.has_extras() => (ServiceSpec::EXTRAS_LEVEL, "a setting of this service"),
         _ if spec.labels.contains_key(ServiceSpec::KEEP_LABEL) => {
             (ServiceSpec::EXTRAS_LEVEL, ServiceSpec::KEEP_LABEL)
