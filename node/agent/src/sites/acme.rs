@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use instant_acme::{
-    Account, AuthorizationStatus, ChallengeType, Error, Identifier, NewAccount, NewOrder, Order,
-    OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier,
+    NewAccount, NewOrder, Order, OrderStatus, RetryPolicy,
 };
 use zeroize::Zeroizing;
 
@@ -81,13 +81,32 @@ pub(super) async fn register(directory: &str) -> Result<CreatedAccount, Refusal>
     })
 }
 
-/// Orders a certificate. Returns its chain and its key as PEM.
-pub(super) async fn certify(credentials: &[u8], host: &str) -> Result<Zeroizing<String>, Refusal> {
-    let credentials = serde_json::from_slice(credentials).map_err(Error::from)?;
+pub(super) async fn sign_in(credentials: &[u8]) -> Result<Account, Error> {
     let client = Account::builder_with_http(Box::new(HttpsClient));
-    let account = client.from_credentials(credentials).await?;
+    client
+        .from_credentials(serde_json::from_slice(credentials)?)
+        .await
+}
+
+/// Orders a certificate. Returns its chain and its key as PEM.
+pub(super) async fn certify(
+    credentials: &[u8],
+    host: &str,
+    replaced: Option<CertificateIdentifier<'_>>,
+) -> Result<Zeroizing<String>, Refusal> {
+    let account = sign_in(credentials).await?;
     let names = [Identifier::Dns(host.to_owned())];
-    let mut order = account.new_order(&NewOrder::new(&names)).await?;
+    // A replacement is exempt from rate limits. Older servers refuse it, and so do others if it is the second one.
+    let replacement = async {
+        account
+            .new_order(&NewOrder::new(&names).replaces(replaced?))
+            .await
+            .ok()
+    };
+    let mut order = match replacement.await {
+        Some(order) => order,
+        None => account.new_order(&NewOrder::new(&names)).await?,
+    };
     ask_for_check(&mut order).await?;
     let patience = RetryPolicy::default().timeout(CHECK_TIME_MAX);
     wait_for_check(&mut order, host, &patience).await?;

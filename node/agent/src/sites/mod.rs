@@ -13,6 +13,7 @@ mod authority;
 mod checking;
 mod failures;
 mod loading;
+mod renewal_info;
 mod secrets;
 mod upkeep;
 mod validity;

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use instant_acme::CertificateIdentifier;
 use jiff::Timestamp;
 use shoal_api::Handle;
 use shoal_host::wall_time;
@@ -16,6 +17,7 @@ use tokio::{sync::watch, time::sleep};
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
 use zeroize::Zeroizing;
 
+use super::renewal_info::{self, RenewalInfo};
 use super::{
     SiteTroubles, acme, authority, failures::Failures, report, secrets::Secrets, validity::validity,
 };
@@ -24,6 +26,9 @@ use super::{
 const PACE: Duration = Duration::from_secs(1);
 /// The longest time without a look. Then a certificate may have to be renewed.
 const LOOK_EVERY: Duration = Duration::from_secs(3600);
+
+/// A younger certificate is not renewed early. So a server that wants that for all of them causes no flood of orders.
+const AGE_MIN: Duration = Duration::from_secs(3600);
 
 /// Does this node's part of the work for the websites' certificates.
 pub(super) struct Upkeep {
@@ -54,12 +59,14 @@ impl Upkeep {
 
     /// Works until the agent stops.
     pub(super) async fn run(mut self) {
+        let mut renewal_info = RenewalInfo::default();
         loop {
             let view = self.view.borrow_and_update().clone();
             let issuers = sites::issuers(&view);
             let now = wall_time::now();
             self.unused = sites::unused(&view, &self.unused, now);
-            let duties = sites::duties(&view, &self.unused, now);
+            let mut duties = sites::duties(&view, &self.unused, now);
+            duties.extend(self.early_renewals(&view, &mut renewal_info, now).await);
             self.failures.forget_old(&duties, &issuers);
             let due = duties.iter().find(|duty| self.failures.is_due(duty));
             if let Some(duty) = due {
@@ -83,6 +90,48 @@ impl Upkeep {
             }
             sleep(PACE).await;
         }
+    }
+
+    /// The renewals for which ACME servers ask.
+    async fn early_renewals(
+        &self,
+        view: &ClusterView,
+        info: &mut RenewalInfo,
+        now: Duration,
+    ) -> Vec<Duty> {
+        info.keep(|secret| view.secrets.contains_key(secret));
+        let mut duties = Vec::new();
+        for (host, issuer) in sites::in_care(view, now) {
+            let Some(secret) = sites::certificate(view, &host, &issuer)
+                .filter(|one| now.saturating_sub(one.created_at) >= AGE_MIN)
+            else {
+                continue;
+            };
+            let question = async {
+                let credentials = self
+                    .secrets
+                    .open(sites::account(view, issuer.name())?.0)
+                    .ok()?;
+                let account = acme::sign_in(&credentials).await.ok()?;
+                renewal_info::ask(&account, &self.identifier(secret)?)
+                    .await
+                    .ok()
+            };
+            if info.is_due(secret.id, now, question).await {
+                duties.push(Duty::Certify { host, issuer });
+            }
+        }
+        duties
+    }
+
+    /// The name by which its ACME server knows a certificate.
+    fn identifier(&self, secret: &FileView) -> Option<CertificateIdentifier<'static>> {
+        let certificate = CertificateDer::from_pem_slice(&self.secrets.open(secret).ok()?).ok()?;
+        Some(
+            CertificateIdentifier::try_from(&certificate)
+                .ok()?
+                .into_owned(),
+        )
     }
 
     /// How long there is nothing to do if the cluster does not change.
@@ -193,7 +242,9 @@ impl Upkeep {
         match issuer {
             Issuer::Acme(url) => {
                 let credentials = open(sites::account(view, url).map(|(secret, _)| secret))?;
-                acme::certify(&credentials, host).await
+                let replaced = sites::certificate(view, host, issuer)
+                    .and_then(|secret| self.identifier(secret));
+                acme::certify(&credentials, host, replaced).await
             }
             _ if !authority::may_certify(host) => Err(of_this_node(format!(
                 "the cluster's own authority can't certify a name without a dot: call the site {host}.lan, for example"
@@ -228,7 +279,20 @@ impl Upkeep {
         };
         let pem = Zeroizing::new(pem.as_bytes().to_vec());
         let created = self.secrets.create(view, &secret, pem).await;
-        created.map_err(of_this_node)
+        created.map_err(of_this_node)?;
+        // The certificate that is due last counts. After an early renewal with a shorter life, that would be the old one.
+        if let Some(old) = sites::certificate(view, host, issuer)
+            && let Some(SiteSecret::Certificate {
+                issuer: by,
+                renew_at: due,
+                ..
+            }) = SiteSecret::of(&old.spec.labels)
+            && by == issuer.name()
+            && due >= renew_at
+        {
+            self.secrets.remove(old.id).await.map_err(of_this_node)?;
+        }
+        Ok(())
     }
 }
 
