@@ -14,8 +14,11 @@ const CHACHA: [CipherSuite; 3] = [
     CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 ];
 
-/// Whether this processor has AES instructions that ring uses.
+/// Whether this processor has AES instructions that ring uses. Benchmarks set `SHOAL_NO_AES` to do without them.
 pub(crate) fn has_fast_aes() -> bool {
+    if std::env::var_os("SHOAL_NO_AES").is_some() {
+        return false;
+    }
     #[cfg(any(target_arch = "x86", target_arch = "x86_64"))]
     return std::arch::is_x86_feature_detected!("aes");
     #[cfg(target_arch = "aarch64")]

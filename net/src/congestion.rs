@@ -1,8 +1,9 @@
-//! Congestion control: Cubic, which for the tunnel overlooks occasional losses.
+//! Congestion control: Cubic, which overlooks occasional losses.
 //!
-//! TCP inside the tunnel slows down at a loss by itself. If QUIC did so too, all connections together would get less than
-//! one of them gets on the bare link. But a flood of UDP must not crowd out probes and leases. So the tunnel slows down when
-//! losses are frequent, or when a queue builds up.
+//! One QUIC connection carries all connections between two machines. If it slowed down at each loss of a radio link, they would
+//! together get less than one of them gets on the bare link. So a loss counts only if losses are frequent, or if it comes with a
+//! queue. TCP inside the tunnel slows down at such a loss by itself. The tunnel only has to keep a flood of UDP from crowding
+//! out probes and leases, so it slows down when a long queue builds up.
 
 use std::{
     any::Any,
@@ -18,7 +19,7 @@ use quinn_proto::RttEstimator;
 
 /// The share of lost bytes above which losses mean congestion.
 const LOSS_TOLERATED: f64 = 0.06;
-/// The share is that of about this many recent bytes.
+/// The share is that of about this many recent bytes, or of a round trip if that has more.
 const LOSS_MEMORY: f64 = 256_000.0;
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(100);
 
@@ -37,6 +38,10 @@ struct Congestion {
     loss: f64,
     /// The round trip without a queue.
     base: Duration,
+    /// Whether the last round trip was more than a quarter longer.
+    has_queue: bool,
+    /// The bytes that were under way at the last acknowledgement.
+    in_flight: u64,
     mtu: u16,
 }
 
@@ -60,6 +65,8 @@ impl Congestion {
             is_tunnel: Arc::default(),
             loss: 0.0,
             base: Duration::MAX,
+            has_queue: false,
+            in_flight: 0,
             mtu,
         }
     }
@@ -79,7 +86,8 @@ impl Congestion {
     }
 
     fn record(&mut self, bytes: u64, are_lost: bool) {
-        self.loss += (f64::from(are_lost) - self.loss) * (bytes as f64 / LOSS_MEMORY).min(1.0);
+        let memory = LOSS_MEMORY.max(self.in_flight as f64);
+        self.loss += (f64::from(are_lost) - self.loss) * (bytes as f64 / memory).min(1.0);
     }
 
     fn is_tunnel(&self) -> bool {
@@ -98,15 +106,24 @@ impl Controller for Congestion {
     ) {
         self.record(bytes, false);
         self.base = self.base.min(rtt.get());
+        self.has_queue = rtt.get() > self.base + self.base / 4;
         if !self.is_tunnel() || app_limited || !self.drain_queue(now, sent, rtt.get()) {
             self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
         }
     }
 
+    fn on_end_acks(&mut self, _: Instant, in_flight: u64, _: bool, _: Option<u64>) {
+        self.in_flight = in_flight;
+    }
+
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost: u64) {
         self.record(lost, true);
         // Without lost bytes, a router has reported congestion (ECN).
-        if !self.is_tunnel() || is_persistent || lost == 0 || self.loss > LOSS_TOLERATED {
+        if (self.has_queue && !self.is_tunnel())
+            || is_persistent
+            || lost == 0
+            || self.loss > LOSS_TOLERATED
+        {
             self.cubic
                 .on_congestion_event(now, sent, is_persistent, lost);
         }
@@ -143,19 +160,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tunnel_slows_down_only_at_frequent_losses() {
-        let slows_down = |is_tunnel, packets: u64| {
+    fn a_loss_counts_only_with_others_or_with_a_queue() {
+        let slows_down = |is_tunnel, has_queue, packets: u64| {
             let now = Instant::now();
-            let mut controller = Arc::new(Factory).build(now, 1_200);
+            let mut controller = Congestion {
+                has_queue,
+                ..Congestion::new(now, 1_200)
+            };
             if is_tunnel {
                 mark_tunnel(controller.clone_box());
             }
             controller.on_congestion_event(now, now, false, packets * 1_200);
             controller.window() < controller.initial_window()
         };
-        assert!(slows_down(false, 1));
-        assert!(!slows_down(true, 4));
-        assert!(slows_down(true, 20));
+        assert!(slows_down(false, true, 1));
+        assert!(!slows_down(false, false, 4));
+        assert!(slows_down(false, false, 20));
+        assert!(!slows_down(true, true, 4));
+        assert!(slows_down(true, false, 20));
     }
 
     #[test]

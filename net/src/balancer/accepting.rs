@@ -16,12 +16,14 @@ use super::{
     proxy_header,
 };
 use crate::copying::{self, TcpConnection};
+use crate::directory::Protocol;
 
 /// Pause after a connection could not be accepted, for example because no file descriptor was free.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The next connection of a listener. Returns `None` when `end` is cancelled.
 pub(super) async fn next(
+    forwarder: &Forwarder,
     listener: &TcpListener,
     end: &CancellationToken,
 ) -> Option<(TcpStream, SocketAddr)> {
@@ -33,6 +35,7 @@ pub(super) async fn next(
             accepted = listener.accept() => accepted,
         };
         match accepted {
+            Ok((_, from)) if forwarder.knocks.hear(Protocol::Tcp, from) => {}
             Ok(accepted) => return Some(accepted),
             Err(error) => {
                 tracing::warn!(target: crate::BALANCER_LOG, %error, "can't accept a connection");
@@ -51,7 +54,7 @@ pub(super) async fn accept(
     find: impl Fn(&TcpStream, SocketAddr) -> Option<(Destination, Option<SocketAddr>)>,
 ) {
     copying::prepare(&listener);
-    while let Some((client, from)) = next(&listener, &end).await {
+    while let Some((client, from)) = next(&forwarder, &listener, &end).await {
         let found = find(&client, from);
         let client = TcpConnection::accepted(client);
         let Some((destination, asked)) = found else {

@@ -36,6 +36,7 @@ pub(super) async fn keep(forwarder: Arc<Forwarder>, mut are_published: watch::Re
             // A container may have started or ended.
             Ok(()) = networks.changed() => {}
             Ok(()) = are_published.changed() => {}
+            () = forwarder.client_addresses.doubted.notified() => {}
             () = sleep(pause) => {}
         }
     }

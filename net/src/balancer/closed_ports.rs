@@ -1,5 +1,5 @@
-//! Remembers the published ports on which this node can't listen, and why. The reasons go to the log and to all other
-//! nodes.
+//! Remembers the published ports on which this node can't listen or that a firewall hides, and why. The reasons go to the
+//! log and to all other nodes.
 
 use std::collections::BTreeMap;
 

@@ -25,7 +25,9 @@ mod connecting;
 mod destination;
 mod flows;
 mod forwarding;
+mod hidden_ports;
 mod kept_listeners;
+mod knocks;
 mod limits;
 mod network_listeners;
 mod original_destination;
@@ -110,6 +112,7 @@ struct Forwarder {
     packets: Arc<PacketCounters>,
     flows: flows::Flows,
     relays: relay::RememberedRelays,
+    knocks: knocks::Knocks,
     /// Permits for connections from clients.
     permits: Arc<Permits>,
     /// Permits for connections from other nodes.
@@ -132,6 +135,8 @@ struct PortListeners {
     web: Arc<Web<sites::SiteTasks>>,
     kept_listeners: Arc<dyn KeptListeners>,
     closed_ports: ClosedPorts,
+    /// The tasks of this node that were found not to speak TLS.
+    plain_tasks: std::sync::Mutex<BTreeSet<Backend>>,
     /// Cancelled when the agent is about to restart. Then published TCP ports accept no new connections, and open
     /// connections continue.
     resting: CancellationToken,
@@ -143,7 +148,9 @@ struct ContainerAccess {
     virtual_addresses: VirtualAddresses,
     names: Arc<Names>,
     overlay: watch::Receiver<Arc<Overlay>>,
-    has_tunnel: bool,
+    has_tunnel: watch::Receiver<bool>,
+    /// The networks to which a firewall does not let the tunnel through.
+    blocked: watch::Sender<BTreeSet<NetworkId>>,
     /// The networks on which containers can reach services through this balancer.
     opened: watch::Sender<BTreeSet<NetworkId>>,
     /// The name of this agent's tables in nftables, and of its chain in iptables.
@@ -197,6 +204,7 @@ impl Balancer {
             packets: Arc::default(),
             flows: flows::Flows::new(limits.flows),
             relays: relay::RememberedRelays::default(),
+            knocks: knocks::Knocks::new(),
             permits: Permits::new(permits, of_service),
             served: Permits::new(permits, permits),
             closing: CancellationToken::new(),
@@ -223,6 +231,7 @@ impl Balancer {
             web: Arc::new(web),
             kept_listeners: settings.kept_listeners,
             closed_ports: ClosedPorts::default(),
+            plain_tasks: Default::default(),
             resting,
         };
         let access = ContainerAccess {
@@ -230,7 +239,10 @@ impl Balancer {
             virtual_addresses: settings.virtual_addresses,
             names: settings.names,
             overlay,
-            has_tunnel: options.has_tunnel,
+            has_tunnel: options
+                .tunnel
+                .unwrap_or_else(|| watch::channel(options.has_tunnel).1),
+            blocked: watch::Sender::default(),
             opened: watch::Sender::default(),
             rules_name,
         };
@@ -252,6 +264,8 @@ impl Balancer {
             .spawn(port_listeners::keep(ports.clone(), published));
         let rules = client_address_rules::keep(forwarder.clone(), are_published);
         self.rule_tasks.spawn(rules);
+        let testing = hidden_ports::follow(ports.clone());
+        tokio::spawn(forwarder.stop.clone().run_until_cancelled_owned(testing));
         if ports.kept_listeners.is_there() {
             let end = forwarder.stop.clone();
             let closing = port_listeners::close_untaken(ports.clone());
@@ -296,6 +310,11 @@ impl Balancer {
         self.access.opened.subscribe()
     }
 
+    /// The networks whose containers on this machine get nothing through the tunnel, because a firewall drops it.
+    pub fn blocked(&self) -> watch::Receiver<BTreeSet<NetworkId>> {
+        self.access.blocked.subscribe()
+    }
+
     /// The address on which published ports are open. `[::]` means all addresses, and `0.0.0.0` means all IPv4
     /// addresses.
     #[must_use]
@@ -310,7 +329,7 @@ impl Balancer {
         }
     }
 
-    /// Reports the published ports on which this node can't listen.
+    /// Reports the published ports on which this node can't listen, or that a firewall hides.
     #[must_use]
     pub fn closed_ports(&self) -> ClosedPortChanges {
         self.ports.closed_ports.subscribe()
@@ -324,6 +343,11 @@ impl Balancer {
         send: SendStream,
         recv: RecvStream,
     ) -> Option<(SendStream, RecvStream)> {
+        if let Some(asked) = wire::KnockRequest::of_header(&header.0) {
+            let forwarder = self.forwarder.clone();
+            tokio::spawn(async move { forwarder.knocks.serve(asked, send, recv).await });
+            return None;
+        }
         if let Some(asked) = wire::RelayRequest::of_header(&header.0) {
             relay::serve(&self.forwarder, from, asked, send, recv);
             return None;

@@ -27,6 +27,7 @@ use super::{
     original_destination::original_destination,
     redirect_mode::{Choice, RedirectMode},
 };
+use crate::tunnel::{Plan, Tunnel};
 use crate::{
     directory::{Directory, LocalNetwork, LocalNetworks},
     packet_filter::{
@@ -37,10 +38,8 @@ use crate::{
     },
     virtual_addresses::AddressOwner,
 };
-use crate::{
-    packet_filter::deletions::Deletions,
-    tunnel::{Plan, Tunnel},
-};
+
+mod audit;
 
 /// A failed step is tried again after this time.
 const RETRY: Duration = Duration::from_secs(5);
@@ -63,6 +62,8 @@ struct NetworkListeners {
     open: BTreeMap<NetworkId, NetworkListener>,
     claims: Claims,
     tunnel: Tunnel,
+    /// What the tunnel was last told.
+    plan: Plan,
     redirecting: Choice,
     /// The redirects that have nftables rules. `None` if this run of the agent has made no rules yet.
     applied: Option<Vec<Redirect>>,
@@ -96,6 +97,7 @@ pub(super) async fn keep(
         networks,
         open: BTreeMap::new(),
         claims: Claims::default(),
+        plan: Plan::default(),
         redirecting: Choice::default(),
         applied: None,
         may_have_rules: false,
@@ -103,14 +105,14 @@ pub(super) async fn keep(
         again: None,
         engine_starts: 0,
     };
-    let mut deletions = Deletions::watch();
+    let mut audit = audit::Audit::new();
     loop {
         listeners.update().await;
         let goes_on = tokio::select! {
             () = listeners.access.forwarder.stop.cancelled() => false,
             () = sleep_until(listeners.next()) => true,
-            () = deletions.suspected(), if !listeners.open.is_empty() => {
-                listeners.notice_lost_rules().await;
+            () = audit.changes.suspected() => {
+                audit.check(&mut listeners).await;
                 true
             }
             changed = listeners.networks.changed() => changed.is_ok(),
@@ -124,24 +126,6 @@ pub(super) async fn keep(
 }
 
 impl NetworkListeners {
-    /// Makes the next update restore the rules that another program has deleted, for example by reloading a firewall.
-    async fn notice_lost_rules(&mut self) {
-        let name = &self.access.rules_name;
-        if self.applied.as_ref().is_none_or(Vec::is_empty) {
-            return;
-        }
-        if redirects::are_there(name).await
-            && firewall::is_open(name).await
-            && self.tunnel.has_rules().await
-        {
-            return;
-        }
-        tracing::warn!(target: crate::BALANCER_LOG, "another program has deleted Shoal's firewall rules: restoring them");
-        (self.applied, self.again, self.isolation) = (None, None, Isolation::of(name));
-        self.tunnel.forget_rules();
-        self.access.forwarder.client_addresses.doubt();
-    }
-
     /// Removes the rules that lead traffic to this agent. Those that refuse traffic stay as long as the networks.
     async fn close(mut self) {
         if self.may_have_rules {
@@ -191,21 +175,21 @@ impl NetworkListeners {
         let addresses = &self.access.virtual_addresses;
         addresses.update(&local, &directory);
         addresses.set_overlay(overlay.clone());
-        let plan = match self.access.has_tunnel {
+        self.plan = match *self.access.has_tunnel.borrow() {
             true => Plan::of(&local, &directory, &overlay, addresses),
             false => Plan::default(),
         };
         // Until the engine has answered, the networks are unknown, and what an earlier run has set up must stay.
         let tunnelled = match local.engine_starts {
             0 => Ok(()),
-            _ => self.tunnel.update(&plan).await,
+            _ => self.tunnel.update(&self.plan).await,
         };
         self.open
             .retain(|id, listener| local.networks.get(id) == Some(&listener.network));
         // After an error, wait until `again`: the directory changes often, and that rarely fixes the cause.
         let may_try = self.again.is_none_or(|again| Instant::now() >= again);
         let claimed = match may_try {
-            true => self.claim(&local, &plan).await,
+            true => self.claim(&local).await,
             false => Ok(()),
         };
         if let Some(RedirectMode::Plain(listeners)) = &mut self.redirecting.mode {
@@ -240,10 +224,10 @@ impl NetworkListeners {
     }
 
     /// Makes this machine answer for the addresses of its networks that neither its containers have nor the tunnel serves.
-    async fn claim(&mut self, local: &LocalNetworks, plan: &Plan) -> io::Result<()> {
+    async fn claim(&mut self, local: &LocalNetworks) -> io::Result<()> {
         let networks = local.networks.values();
         let wanted = networks.map(|network| {
-            if let Some(claims) = plan.claims_of(network.id) {
+            if let Some(claims) = self.plan.claims_of(network.id) {
                 return (network, claims);
             }
             let all = self.access.virtual_addresses.all(network.id).into_iter();

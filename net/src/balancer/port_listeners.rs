@@ -122,6 +122,13 @@ pub(super) async fn keep(ports: Arc<PortListeners>, are_published: watch::Sender
                 });
             }
         }
+        let public = open
+            .keys()
+            .filter(|(_, only)| only.is_none() && !ports.listen.is_loopback());
+        ports
+            .forwarder
+            .knocks
+            .set_ports(public.map(|(port, _)| *port).collect());
         // The rules for clients' addresses must stand before the port opens for its first client.
         let has_ports = count > 0 || !directory.borrow().published.is_empty();
         are_published.send_if_modified(|known| std::mem::replace(known, has_ports) != has_ports);
@@ -251,7 +258,10 @@ fn open_port(ports: &PortListeners, port: Place, behind: Behind, open: &mut BTre
         // The address belongs to another machine, at least for now.
         Err(error) if only.is_some() && error.kind() == io::ErrorKind::AddrNotAvailable => {}
         Err(error) => {
-            if ports.closed_ports.add(number, protocol, &error.to_string()) {
+            if ports
+                .closed_ports
+                .add(number, protocol, &reason(number, &error))
+            {
                 tracing::warn!(
                     target: crate::BALANCER_LOG,
                     port = number, %protocol, service = %name, %error,
@@ -259,6 +269,15 @@ fn open_port(ports: &PortListeners, port: Place, behind: Behind, open: &mut BTre
                 );
             }
         }
+    }
+}
+
+/// Why a port can't be opened, for people.
+fn reason(port: u16, error: &io::Error) -> String {
+    let is_free = |last| std::net::UdpSocket::bind((Ipv4Addr::new(127, 0, 0, last), port)).is_ok();
+    match port == 53 && error.kind() == io::ErrorKind::AddrInUse && is_free(1) && !is_free(53) {
+        true => "systemd-resolved has it. Set DNSStubListener=no in /etc/systemd/resolved.conf and restart it, or publish the port on one address".to_owned(),
+        false => error.to_string(),
     }
 }
 

@@ -60,6 +60,8 @@ pub struct BalancerOptions {
     pub overlay: Option<watch::Receiver<Arc<Overlay>>>,
     /// Whether [`crate::tunnel::check`] has passed, and the other nodes are told so.
     pub has_tunnel: bool,
+    /// The same, if it can change. It counts instead of `has_tunnel`, from the next change of the directory on.
+    pub tunnel: Option<watch::Receiver<bool>>,
     /// The maximum number of connections. By default, it depends on the memory and on the limit of open files.
     pub connections_max: Option<usize>,
     /// The machine's memory.

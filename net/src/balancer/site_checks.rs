@@ -1,5 +1,6 @@
 //! Asks this node's own tasks for their websites, as a visitor would. Nothing crosses a link.
 
+use std::sync::PoisonError;
 use std::{
     net::{Ipv4Addr, SocketAddr},
     time::Duration,
@@ -13,8 +14,14 @@ use tokio::{
 
 use super::{Balancer, connecting::ConnectError, destination::Destination, proxy_header};
 use crate::directory::{Backend, Published};
+use crate::web::task_tls::Dialect;
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// The time limit for trying another dialect.
+const GUESS_TIME_MAX: Duration = Duration::from_secs(2);
+/// How a client begins HTTP/2. The server answers with a frame of the same type as the last one here.
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const FRAME_HEADER_BYTES: u64 = 9;
 /// The most that is read of an answer. Reading to its end spares the task a reset, which many programs log.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
@@ -31,6 +38,25 @@ pub enum SiteFault {
     /// It answers with the status of a server's error.
     #[error("answers with status {0}")]
     Status(u16),
+    /// It expects TLS on this port, and its service does not say so.
+    #[error(
+        "speaks HTTPS on port {0}: set `scheme: https` under x-shoal, or the label shoal.scheme=https"
+    )]
+    NeedsTls(u16),
+    /// Its service says that it expects TLS on this port, but it does not.
+    #[error(
+        "speaks plain HTTP on port {0}: remove `scheme: https` under x-shoal, or the label shoal.scheme"
+    )]
+    LacksTls(u16),
+}
+
+/// A site on one task.
+struct Check<'a> {
+    balancer: &'a Balancer,
+    task: Backend,
+    destination: &'a Destination,
+    host: &'a str,
+    path: &'a str,
 }
 
 impl Balancer {
@@ -47,55 +73,123 @@ impl Balancer {
                 target: route.target,
             },
         )?;
-        let own = SocketAddr::from((Ipv4Addr::LOCALHOST, route.target));
-        let mut request = destination
-            .proxy
-            .map(|version| proxy_header::header(version, own, own))
-            .unwrap_or_default();
-        request.extend(format!("HEAD {} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: shoal-site-check\r\nConnection: close\r\n\r\n", route.path).bytes());
+        let is_tls = self.access.overlay.borrow().tls_services.contains(&service);
+        self.plain_tasks()
+            .retain(|task| directory.tasks.contains_key(task));
         let mut fault = None;
         for task in directory.backends.get(&service)? {
             if task.node == self.forwarder.me {
-                fault = Some(self.ask(*task, &destination, &request).await?);
+                let check = Check {
+                    balancer: self,
+                    task: *task,
+                    destination: &destination,
+                    host,
+                    path: &route.path,
+                };
+                fault = Some(check.fault(is_tls).await?);
             }
         }
         fault
     }
 
-    async fn ask(
-        &self,
-        task: Backend,
-        destination: &Destination,
-        request: &[u8],
-    ) -> Option<SiteFault> {
-        let mut connection = match self
-            .forwarder
-            .reach(task.node, destination.request(task.task, None))
+    fn plain_tasks(&self) -> std::sync::MutexGuard<'_, std::collections::BTreeSet<Backend>> {
+        self.ports
+            .plain_tasks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Check<'_> {
+    async fn fault(&self, is_tls: bool) -> Option<SiteFault> {
+        let port = self.destination.target;
+        let answers = async |is_tls, is_http2| {
+            matches!(
+                self.ask(Dialect { is_tls, is_http2 }, GUESS_TIME_MAX).await,
+                Ok(Some(_))
+            )
+        };
+        match self
+            .ask(
+                Dialect {
+                    is_tls,
+                    is_http2: false,
+                },
+                ANSWER_TIME_MAX,
+            )
             .await
         {
-            Ok(connection) => connection,
             // It is being stopped.
-            Err(ConnectError::Unknown) => return None,
-            Err(_) => return Some(SiteFault::Closed(destination.target)),
+            Err(ConnectError::Unknown) => None,
+            Err(_) => Some(SiteFault::Closed(port)),
+            // 501 only says that the program does not know `HEAD`.
+            Ok(Some(status @ (500 | 502..=504))) => Some(SiteFault::Status(status)),
+            // So do nginx, Tomcat and Go answer if they expect TLS. Other programs would log each handshake as garbage.
+            Ok(Some(400)) if !is_tls && !self.balancer.plain_tasks().contains(&self.task) => {
+                let secure = Dialect {
+                    is_tls: true,
+                    is_http2: false,
+                };
+                let needs_tls = self.ask(secure, ANSWER_TIME_MAX).await.ok()?.is_some();
+                self.balancer
+                    .plain_tasks()
+                    .extend((!needs_tls).then_some(self.task));
+                needs_tls.then_some(SiteFault::NeedsTls(port))
+            }
+            Ok(Some(_)) => None,
+            Ok(None) if answers(is_tls, true).await => None,
+            Ok(None) if answers(!is_tls, false).await || answers(!is_tls, true).await => {
+                Some(match is_tls {
+                    true => SiteFault::LacksTls(port),
+                    false => SiteFault::NeedsTls(port),
+                })
+            }
+            Ok(None) => Some(SiteFault::Silent(port)),
+        }
+    }
+
+    /// The status of the answer. `None`: there is none in this dialect. gRPC has no request that all servers know, so
+    /// any greeting in HTTP/2 counts as 200.
+    async fn ask(&self, dialect: Dialect, limit: Duration) -> Result<Option<u16>, ConnectError> {
+        let Self {
+            balancer,
+            task,
+            destination,
+            host,
+            path,
+        } = self;
+        let mut connection = balancer
+            .forwarder
+            .reach(task.node, destination.request(task.task, None))
+            .await?;
+        let head = format!(
+            "HEAD {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: shoal-site-check\r\nConnection: close\r\n\r\n"
+        );
+        let (request, most) = match dialect.is_http2 {
+            true => (HTTP2_PREFACE, FRAME_HEADER_BYTES),
+            false => (head.as_bytes(), ANSWER_BYTES_MAX),
         };
         let mut answer = Vec::new();
         // Whatever has arrived before an error counts.
-        let _ = timeout(ANSWER_TIME_MAX, async {
+        let _ = timeout(limit, async {
+            if let Some(version) = destination.proxy {
+                let own = SocketAddr::from((Ipv4Addr::LOCALHOST, destination.target));
+                connection
+                    .write_all(&proxy_header::header(version, own, own))
+                    .await?;
+            }
+            let mut connection = dialect.begin(connection, host).await?;
             connection.write_all(request).await?;
-            connection
-                .take(ANSWER_BYTES_MAX)
-                .read_to_end(&mut answer)
-                .await
+            connection.flush().await?;
+            connection.take(most).read_to_end(&mut answer).await
         })
         .await;
         let status = answer
             .strip_prefix(b"HTTP/1.")
             .and_then(|rest| hyper::StatusCode::from_bytes(rest.get(2..5)?).ok());
-        match status.map(|status| status.as_u16()) {
-            None => Some(SiteFault::Silent(destination.target)),
-            // 501 only says that the program does not know `HEAD`.
-            Some(status @ (500 | 502..=504)) => Some(SiteFault::Status(status)),
-            Some(_) => None,
-        }
+        let greets = matches!(answer[..], [0, _, _, 4, 0, 0, 0, 0, 0, ..]);
+        Ok(status
+            .map(|status| status.as_u16())
+            .or(greets.then_some(200)))
     }
 }

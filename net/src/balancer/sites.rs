@@ -44,7 +44,7 @@ pub(super) async fn accept(
     end: CancellationToken,
 ) {
     copying::prepare(&listener);
-    while let Some((connection, address)) = accepting::next(&listener, &end).await {
+    while let Some((connection, address)) = accepting::next(&forwarder, &listener, &end).await {
         let asked = connection.local_addr();
         let connection = TcpConnection::accepted(connection);
         // An error means that the client is gone.

@@ -18,6 +18,8 @@ use crate::directory::Directory;
 const CONNECTION: u8 = 3;
 /// The first byte of the header of a stream that a relay passes on.
 const PASSED_ON: u8 = 6;
+/// The first byte of the header of a stream that asks for a knock.
+const KNOCK: u8 = 17;
 /// The answer if the task was reached. The connection's bytes follow.
 pub(super) const REACHED: u8 = 0;
 /// The answer if the task was not reached.
@@ -75,6 +77,27 @@ impl ConnectRequest {
             network.is_some_and(|network| directory.is_at(from, network, *address))
         });
         Self { container, ..self }
+    }
+}
+
+/// A request to knock at a port of the asking node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct KnockRequest {
+    /// The asking node's own address. Behind a NAT, the other node sees another one.
+    pub(super) address: std::net::IpAddr,
+    pub(super) port: u16,
+    pub(super) is_udp: bool,
+}
+
+numbered!(KnockRequest { 1 address required, 2 port required, 3 is_udp });
+
+impl KnockRequest {
+    pub(super) fn to_header(self) -> Vec<u8> {
+        [&[KNOCK][..], &encode(&self)].concat()
+    }
+
+    pub(super) fn of_header(header: &[u8]) -> Option<Self> {
+        decode(header.strip_prefix(&[KNOCK])?).ok()
     }
 }
 

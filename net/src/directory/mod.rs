@@ -268,6 +268,12 @@ pub struct Overlay {
     pub late_guests: BTreeSet<TaskId>,
     /// The services whose websites only some ranges may visit.
     pub visitors: BTreeMap<ServiceId, Vec<ipnet::IpNet>>,
+    /// The services whose tasks expect TLS on the port of their websites.
+    pub tls_services: BTreeSet<ServiceId>,
+    /// The hosts that are never served without HTTPS, even if this node can't use their certificates.
+    pub https_hosts: BTreeSet<String>,
+    /// Whether the agent has only just started, and has not heard from all neighbours yet.
+    pub is_learning: bool,
 }
 
 #[cfg(test)]

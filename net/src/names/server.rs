@@ -47,6 +47,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Timeout for the name of a private address that another DNS server may know, such as that of a laptop in the same
 /// house. A database that looks up its client waits for the answer, and the server may be out of reach.
 const PRIVATE_TIME_MAX: Duration = Duration::from_millis(500);
+/// After a restart, questions wait at most this long for news of the cluster. Docker's resolver gives up after 4 s.
+const LEARNING_MAX: Duration = Duration::from_secs(2);
 /// Pause after an error of a socket.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -62,8 +64,15 @@ impl Names {
     ) {
         let by_packets = take_packets(self.clone(), network, packets);
         let by_streams = take_streams(self.clone(), network, streams);
+        let addresses = self.virtual_addresses.clone();
         tokio::spawn(async move {
-            let both = async { tokio::join!(by_packets, by_streams) };
+            let both = async {
+                let began = tokio::time::Instant::now();
+                while addresses.overlay().is_learning && began.elapsed() < LEARNING_MAX {
+                    sleep(PAUSE).await;
+                }
+                tokio::join!(by_packets, by_streams)
+            };
             end.run_until_cancelled(both).await;
         });
     }

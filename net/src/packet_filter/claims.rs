@@ -24,6 +24,7 @@ use std::{
 use ipnet::{Ipv4Net, Ipv6Net};
 
 use super::commands::run;
+use super::inventory::Item;
 use crate::directory::LocalNetwork;
 
 /// The name of a bridge, and the engine's id of its network. A recreated bridge may have the same name, but its network
@@ -121,6 +122,28 @@ impl Claims {
     /// Forgets everything. Call this when bridges may have been recreated under the same names.
     pub(crate) fn forget(&mut self) {
         self.0.clear();
+    }
+
+    /// What should be in the kernel.
+    pub(crate) fn items(&self) -> Vec<Item> {
+        let item = |bridge: &str, claim: &Claim| match *claim {
+            Claim::Containers(range) | Claim::Machine(range) => Item::route(range.into(), bridge),
+            Claim::Containers6(range) => Item::route(range.into(), bridge),
+            Claim::Machine6(address) => Item::Line(
+                "ip -oneline address",
+                format!("{bridge} inet6 {address}/128"),
+            ),
+            Claim::Neighbour6(address) => {
+                Item::Line("ip neigh show proxy", format!("{address} dev {bridge}"))
+            }
+        };
+        let bridges = self
+            .0
+            .iter()
+            .filter(|((bridge, _), _)| nix::net::if_::if_nametoindex(bridge.as_str()).is_ok());
+        bridges
+            .flat_map(|((bridge, _), claims)| claims.iter().map(move |claim| item(bridge, claim)))
+            .collect()
     }
 
     /// Whether the kernel knows what it needs about a network.

@@ -43,6 +43,10 @@ use tokio::{
 };
 
 use super::commands::run;
+use super::{
+    inventory::{Inventory, Item},
+    local_delivery::LocalDelivery,
+};
 
 /// Time limit for connecting to a container of this machine from its client's address.
 const DIAL_TIME_MAX: Duration = Duration::from_millis(300);
@@ -57,8 +61,8 @@ const SPARED_FOR: Duration = Duration::from_secs(60);
 const REMEMBERED_MAX: usize = 1_024;
 /// If the rules could not be made, the agent tries again after this time.
 pub(crate) const RETRY: Duration = Duration::from_secs(60);
-/// Each agent of a machine uses one number for its packet mark, its routing table and the priority of its routing
-/// rule. The numbers stay below the marks of Kubernetes (bits 14 and 15).
+/// Each agent of a machine uses one number for its packet mark and its routing table.
+/// The numbers stay below the marks of Kubernetes (bits 14 and 15).
 const FIRST: u32 = 7_900;
 const NUMBERS: u32 = 8_192;
 
@@ -83,7 +87,9 @@ struct Failed {
 #[derive(Debug)]
 pub(crate) struct ClientAddresses {
     table: String,
-    number: String,
+    delivery: LocalDelivery,
+    /// Wakes the task that keeps the rules.
+    pub(crate) doubted: tokio::sync::Notify,
     /// Whether the rules are in place and work, as far as is known.
     are_standing: AtomicBool,
     /// Whether rules of this run exist. After timeouts they may not work, but they must still be removed.
@@ -103,7 +109,8 @@ impl ClientAddresses {
         let number = FIRST + u32::from(u16::from_le_bytes([a, b])) % NUMBERS;
         Self {
             table: format!("{table}_sources"),
-            number: number.to_string(),
+            delivery: LocalDelivery(number),
+            doubted: tokio::sync::Notify::new(),
             are_standing: AtomicBool::new(false),
             exist: AtomicBool::new(false),
             making: Default::default(),
@@ -161,27 +168,29 @@ impl ClientAddresses {
         self.exist.load(Ordering::Relaxed)
     }
 
+    /// What should be in the kernel.
+    pub(crate) async fn items(&self, inventory: &mut Inventory) -> Vec<Item> {
+        if !self.are_standing() {
+            return Vec::new();
+        }
+        let mut items = self.delivery.items(inventory).await;
+        items.push(Item::table(
+            format!("ip {}", self.table),
+            &rules(&self.table, self.delivery.0),
+        ));
+        items
+    }
+
     /// The rules may be gone, so they are made again.
     pub(crate) fn doubt(&self) {
         self.are_standing.store(false, Ordering::Relaxed);
+        self.doubted.notify_one();
     }
 
     async fn unmake(&self) {
         // Errors mean that there are no rules.
         let _ = run("nft", &["delete", "table", "ip", &self.table], "").await;
-        self.unroute().await;
-    }
-
-    async fn unroute(&self) {
-        let number = &self.number;
-        let rule = [
-            "rule", "del", "pref", number, "fwmark", number, "lookup", number,
-        ];
-        let _ = run("ip", &rule, "").await;
-        let route = [
-            "route", "del", "local", "default", "dev", "lo", "table", number,
-        ];
-        let _ = run("ip", &route, "").await;
+        self.delivery.remove().await;
     }
 
     /// Connects to a container from its client's address. Returns `None` if that is not possible. The caller then
@@ -272,17 +281,8 @@ impl ClientAddresses {
     }
 
     async fn make(&self) -> io::Result<()> {
-        let number = &self.number;
-        self.unroute().await;
-        let route = [
-            "route", "replace", "local", "default", "dev", "lo", "table", number,
-        ];
-        run("ip", &route, "").await?;
-        let rule = [
-            "rule", "add", "pref", number, "fwmark", number, "lookup", number,
-        ];
-        run("ip", &rule, "").await?;
-        run("nft", &["-f", "-"], &rules(&self.table, number)).await
+        self.delivery.make().await?;
+        run("nft", &["-f", "-"], &rules(&self.table, self.delivery.0)).await
     }
 }
 
@@ -291,11 +291,12 @@ fn held<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
     of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn rules(table: &str, mark: &str) -> String {
+/// The chain comes after those of wg-quick and Tailscale (-150), which overwrite marks.
+fn rules(table: &str, mark: u32) -> String {
     // Deleting a missing table is an error, so declare the table first.
     format!(
         "table ip {table}\ndelete table ip {table}\ntable ip {table} {{\n chain answers {{\n  \
-         type filter hook prerouting priority -150; policy accept;\n  \
+         type filter hook prerouting priority -130; policy accept;\n  \
          ct direction reply socket transparent 1 meta mark set {mark}\n }}\n}}\n"
     )
 }

@@ -9,6 +9,7 @@ use std::{fmt::Write as _, io};
 
 use nix::unistd::geteuid;
 
+use super::inventory::Item;
 use super::{commands::run, redirects::Redirect};
 
 /// Makes iptables wait while another program uses it, such as the engine.
@@ -46,10 +47,19 @@ fn changes(
         .collect()
 }
 
-/// False if iptables works, and lacks the chain.
-pub(crate) async fn is_open(chain: &str) -> bool {
-    let listed = super::commands::output("iptables --wait --list-rules INPUT").await;
-    listed.ok().is_none_or(|rules| rules.contains(chain))
+/// What [`adapt`] has put into the kernel.
+pub(crate) fn items(chain: &str, networks: &[Redirect]) -> Vec<Item> {
+    let mut items = Vec::new();
+    for one in networks {
+        for program in &PROGRAMS[..=usize::from(one.six.is_some())] {
+            items.push(Item::rule_of(program, &format!("INPUT -j {chain}")));
+            items.push(Item::rule_of(
+                program,
+                &format!("{chain} -i {} {REDIRECTED}", one.network.bridge),
+            ));
+        }
+    }
+    items
 }
 
 async fn insert(program: &str, chain: &str, text: &str) -> io::Result<()> {

@@ -16,6 +16,7 @@ use std::{fmt::Write as _, io};
 use nix::unistd::geteuid;
 
 use super::commands::run;
+use super::inventory::Item;
 use crate::directory::{LocalNetwork, LocalNetworks};
 
 /// The rules that keep networks apart.
@@ -32,6 +33,14 @@ impl Isolation {
             table: format!("{table}_internal"),
             chains: None,
         }
+    }
+
+    /// What should be in the kernel.
+    pub(crate) fn items(&self) -> Vec<Item> {
+        let chains = self.chains.iter().filter(|chains| !chains.is_empty());
+        chains
+            .map(|chains| Item::table(format!("inet {}", self.table), chains))
+            .collect()
     }
 
     /// Adapts the rules to the current networks.

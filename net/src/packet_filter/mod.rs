@@ -3,13 +3,15 @@
 //! All changes go through the programs `nft`, `ip` and `iptables`. This module knows the networks of this machine, but
 //! no services.
 
+pub(crate) mod changes;
 pub(crate) mod claims;
 pub(crate) mod client_addresses;
 pub(crate) mod commands;
 pub(crate) mod conntrack;
-pub(crate) mod deletions;
 pub(crate) mod firewall;
+pub(crate) mod inventory;
 pub(crate) mod isolation;
+mod local_delivery;
 pub(crate) mod redirects;
 
 use std::path::Path;

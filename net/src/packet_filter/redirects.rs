@@ -16,6 +16,7 @@ use std::{
 use nix::unistd::geteuid;
 
 use super::commands::run;
+use super::inventory::Item;
 use crate::directory::LocalNetwork;
 
 /// The priority of the rules in nftables: before the engine's address translation (-100).
@@ -101,9 +102,7 @@ pub(crate) async fn replace(
 /// # Errors
 /// If `nft` is missing, or this process may not use it.
 pub(crate) async fn stop(table: &str, redirects: &[Redirect]) -> io::Result<()> {
-    let four = (!redirects.is_empty()).then_some(Kind::V4);
-    let six = has_six(redirects).then_some(Kind::V6);
-    for kind in four.into_iter().chain(six) {
+    for kind in kinds(redirects) {
         let chain = format!("chain {} {table} services", kind.family());
         // nft deletes only an empty chain.
         let text = format!("flush {chain}\ndelete {chain}\n");
@@ -112,10 +111,22 @@ pub(crate) async fn stop(table: &str, redirects: &[Redirect]) -> io::Result<()> 
     Ok(())
 }
 
-/// Whether the rules of [`replace`] still exist.
-pub(crate) async fn are_there(table: &str) -> bool {
-    let listed = super::commands::output(&format!("nft list table ip {table}")).await;
-    listed.is_ok_and(|rules| rules.contains("redirect"))
+/// What [`replace`] has put into the kernel.
+pub(crate) fn items(table: &str, redirects: &[Redirect]) -> Vec<Item> {
+    let item = |kind: Kind| {
+        Item::table(
+            format!("{} {table}", kind.family()),
+            &rules(kind, table, redirects),
+        )
+    };
+    kinds(redirects).map(item).collect()
+}
+
+/// The families that have a table.
+fn kinds(redirects: &[Redirect]) -> impl Iterator<Item = Kind> {
+    let four = (!redirects.is_empty()).then_some(Kind::V4);
+    four.into_iter()
+        .chain(has_six(redirects).then_some(Kind::V6))
 }
 
 fn has_six(redirects: &[Redirect]) -> bool {
@@ -155,6 +166,16 @@ fn rules(kind: Kind, table: &str, redirects: &[Redirect]) -> String {
         }
         for rule in refusing(kind, one) {
             let _ = writeln!(refused, "{start} {rule}");
+        }
+        if kind == Kind::V4 {
+            // While no agent runs, questions for names get no error, so that their clients ask again. The first rule is
+            // for an agent that has removed its redirections, the second for one that was killed.
+            let own = one.network.range.gateway;
+            let _ = writeln!(refused, "{start} {own} udp dport {NAMES} drop");
+            let _ = writeln!(
+                forged,
+                "  oifname \"{bridge}\" ip protocol icmp ct protocol udp ct original ip daddr {own} ct original proto-dst {NAMES} drop"
+            );
         }
         if let Some(rule) = not_forging(kind, one) {
             let _ = writeln!(forged, "  oifname \"{bridge}\" {family} saddr {rule}");

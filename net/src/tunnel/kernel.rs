@@ -13,6 +13,7 @@ use super::{
     plan::{NetworkPlan, Plan},
     rules::{self, Table},
 };
+use crate::packet_filter::inventory::{Firewall, Inventory, Item};
 use crate::{
     directory::Backend,
     packet_filter::{
@@ -49,12 +50,17 @@ pub async fn check() -> io::Result<()> {
         .map_err(explain("can't change /proc/sys/net"))?;
     output("ip -V").await?;
     run("nft", &["--check", "--file", "-"], &rules::sample()).await?;
-    match output("nft list table ip docker-bridges").await {
-        Ok(_) => Err(io::Error::other(
+    match is_barred_by_engine().await {
+        true => Err(io::Error::other(
             "Docker's firewall backend `nftables` would drop its packets",
         )),
-        Err(_) => Ok(()),
+        false => Ok(()),
     }
+}
+
+/// The part of [`check`] whose result can change with each start of the container engine.
+pub async fn is_barred_by_engine() -> bool {
+    output("nft list table ip docker-bridges").await.is_ok()
 }
 
 fn set(setting: &str, value: u8) -> io::Result<()> {
@@ -73,7 +79,7 @@ struct Applied {
 
 pub(super) struct Kernel {
     pub(super) device: String,
-    table: Table,
+    pub(super) table: Table,
     applied: Applied,
 }
 
@@ -101,6 +107,10 @@ impl Kernel {
     }
 
     pub(super) async fn route(&mut self, plan: &Plan) -> io::Result<()> {
+        if self.applied.openings.is_empty() {
+            output(&format!("ip link set {} up", self.device)).await?;
+            self.tell_firewalld("add").await;
+        }
         self.open_firewall("iptables").await;
         if plan.networks.iter().any(|one| one.network.range6.is_some()) {
             self.open_firewall("ip6tables").await;
@@ -200,21 +210,58 @@ impl Kernel {
         self.applied.openings.insert(program, made);
     }
 
-    pub(super) async fn has_rules(&self) -> bool {
-        for (program, openings) in &self.applied.openings {
-            for opening in openings {
-                if !self.iptables(program, "check", *opening).await {
-                    return false;
-                }
-            }
+    /// firewalld refuses what comes from a device without a zone. Docker gives its bridges one in the same way. The tunnel's
+    /// own rules still keep its packets away from this machine and from other networks.
+    async fn tell_firewalld(&self, verb: &str) {
+        if Inventory::default().firewall().await == Firewall::Firewalld {
+            // This fails if an admin has chosen another zone. The probes tell whether that one works.
+            let _ = output(&format!(
+                "firewall-cmd --zone=trusted --{verb}-interface={}",
+                self.device
+            ))
+            .await;
         }
-        self.table.has_rules().await
+    }
+
+    /// What should be in the kernel.
+    pub(super) async fn items(&self, plan: &Plan, inventory: &mut Inventory) -> Vec<Item> {
+        let (device, mut items) = (&self.device, Vec::from_iter(self.table.item()));
+        for (program, openings) in &self.applied.openings {
+            items.extend(
+                openings
+                    .iter()
+                    .map(|(_, rule)| Item::rule_of(program, &format!("{rule} {device} -j ACCEPT"))),
+            );
+        }
+        items.extend(
+            self.applied
+                .ranges
+                .iter()
+                .flatten()
+                .map(|range| Item::route(*range, device)),
+        );
+        for NetworkPlan { network, .. } in &plan.networks {
+            items.push(Item::Enabled(format!(
+                "ipv4/conf/{}/proxy_arp",
+                network.bridge
+            )));
+            items.extend(
+                network
+                    .range6
+                    .map(|_| Item::Enabled("ipv6/conf/all/proxy_ndp".to_owned())),
+            );
+        }
+        items.extend(
+            (inventory.firewall().await == Firewall::Firewalld).then(|| Item::in_a_zone(device)),
+        );
+        items
     }
 
     pub(super) async fn remove(&mut self) {
         // An error means that it is gone already.
         let _ = output(&format!("ip link delete {}", self.device)).await;
         self.table.remove().await;
+        self.tell_firewalld("remove").await;
         for opening in OPENINGS {
             self.iptables("iptables", "delete", opening).await;
             self.iptables("ip6tables", "delete", opening).await;

@@ -11,6 +11,7 @@ mod counters;
 mod device;
 mod kernel;
 mod plan;
+mod probe;
 mod router;
 mod routes;
 mod rules;
@@ -19,15 +20,21 @@ mod services;
 mod tests;
 mod wire;
 
+use std::collections::BTreeSet;
 use std::{io, sync::Arc};
 
+use shoal_membership::NetworkId;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::kernel::check;
+pub use self::kernel::{check, is_barred_by_engine};
 pub(crate) use self::{counters::PacketCounters, plan::Plan};
 use self::{device::Device, kernel::Kernel, router::Router, services::Services};
 use crate::Endpoint;
+use crate::packet_filter::inventory::{Inventory, Item};
+
+/// How the report begins that the tunnel's packets don't reach a network.
+pub const BLOCKED: &str = "its firewall drops what containers of other machines send";
 
 /// Keeps the tunnel in step with the networks. Without any, it has no device, and only relays.
 pub(crate) struct Tunnel {
@@ -76,8 +83,37 @@ impl Tunnel {
         self.services.due()
     }
 
-    pub(crate) async fn has_rules(&self) -> bool {
-        self.reading.is_none() || (self.kernel.has_rules().await && self.services.has_rules().await)
+    /// What should be in the kernel.
+    pub(crate) async fn items(&self, plan: &Plan, inventory: &mut Inventory) -> Vec<Item> {
+        if self.reading.is_none() {
+            return Vec::new();
+        }
+        let mut items = self.kernel.items(plan, inventory).await;
+        items.extend(self.services.item());
+        items
+    }
+
+    /// The networks that a probe does not reach. `None`: that can't be told now.
+    pub(crate) async fn probe(&self, plan: &Plan) -> Option<BTreeSet<NetworkId>> {
+        let probes = Vec::from_iter(
+            plan.networks
+                .iter()
+                .filter_map(|one| Some((&one.network, probe::packet(one)?))),
+        );
+        let mut blocked = BTreeSet::new();
+        if probes.is_empty() {
+            return Some(blocked);
+        }
+        let before = self.kernel.table.list(probe::CHAIN).await.ok()?;
+        let packets = Vec::from_iter(probes.iter().map(|(_, packet)| packet.as_slice()));
+        self.router.device()?.write(&packets).ok()?;
+        let after = self.kernel.table.list(probe::CHAIN).await.ok()?;
+        for (network, _) in probes {
+            let is_lost =
+                probe::count(&before, &network.bridge)? == probe::count(&after, &network.bridge)?;
+            blocked.extend(is_lost.then_some(network.id));
+        }
+        Some(blocked)
     }
 
     /// Makes the next update set everything up again.

@@ -67,6 +67,10 @@ impl Router {
         }
     }
 
+    pub(super) fn device(&self) -> Option<Arc<Device>> {
+        self.state().device.upgrade()
+    }
+
     /// Uses a device until the handle is dropped.
     pub(super) fn attach(
         self: &Arc<Self>,

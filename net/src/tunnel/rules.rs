@@ -3,6 +3,8 @@
 use std::{io, net::IpAddr};
 
 use super::plan::{NetworkPlan, subnets};
+use super::probe;
+use crate::packet_filter::inventory::Item;
 use crate::packet_filter::{
     TUNNEL_PREFIX,
     commands::{output, run},
@@ -63,6 +65,15 @@ pub(super) fn filter(device: &str, networks: &[NetworkPlan]) -> String {
         chain("output", "filter hook output priority -10", &[reject]),
         chain("arriving", DESTINATION_NAT, &arriving),
         chain("leaving", SOURCE_NAT, &leaving),
+        chain(
+            probe::CHAIN,
+            "filter hook postrouting priority 0",
+            &Vec::from_iter(
+                networks
+                    .iter()
+                    .map(|one| probe::rule(device, &one.network.bridge)),
+            ),
+        ),
     ]
     .concat()
 }
@@ -110,7 +121,7 @@ pub(super) fn sample() -> String {
     let address = IpAddr::from([192, 0, 2, 1]);
     let rules = [
         balance("none", address, &[address]),
-        "fib daddr type local accept".to_owned(),
+        "fib daddr type local counter accept".to_owned(),
     ];
     format!(
         "table inet shoal_check {{\n{}{}}}\n",
@@ -144,10 +155,16 @@ impl Table {
         Ok(())
     }
 
-    pub(super) async fn has_rules(&self) -> bool {
-        output(&format!("nft list table inet {}", self.name))
-            .await
-            .is_ok_and(|rules| rules.contains("snat"))
+    pub(super) fn item(&self) -> Option<Item> {
+        Some(Item::table(
+            format!("inet {}", self.name),
+            self.chains.as_ref()?,
+        ))
+    }
+
+    /// The rules of a chain, with their counters.
+    pub(super) async fn list(&self, chain: &str) -> io::Result<String> {
+        output(&format!("nft list chain inet {} {chain}", self.name)).await
     }
 
     pub(super) async fn remove(&mut self) {

@@ -18,6 +18,7 @@ use super::{
     rules::{self, Table},
 };
 use crate::packet_filter::conntrack::forgetting::{Entry, forget};
+use crate::packet_filter::inventory::Item;
 
 /// After a restart, the rules of the last run stay for at most so long, while the reports of other nodes arrive.
 const LEARNING_MAX: Duration = Duration::from_secs(10);
@@ -93,8 +94,8 @@ impl Services {
         lost
     }
 
-    pub(super) async fn has_rules(&self) -> bool {
-        self.table.chains.is_none() || self.table.has_rules().await
+    pub(super) fn item(&self) -> Option<Item> {
+        self.table.item()
     }
 
     pub(super) fn forget(&mut self) {

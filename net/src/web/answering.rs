@@ -85,13 +85,55 @@ impl<T: Tasks> Web<T> {
                 None => pages::bad_path(),
             };
         };
-        let is_certified = has_https && certificates.of_hosts.contains_key(&host);
-        if is_certified && !visitor.is_secure {
+        let overlay = self.overlay.borrow().clone();
+        let needs_https =
+            certificates.of_hosts.contains_key(&host) || overlay.https_hosts.contains(&host);
+        let visitor = Visitor {
+            is_secure: visitor.is_secure || came_over_https(&request),
+            ..visitor
+        };
+        if has_https && needs_https && !visitor.is_secure {
             let path = request.uri().path_and_query();
             return pages::over_https(&host, path.map_or("/", PathAndQuery::as_str));
         }
-        forwarding::forward(&self.tasks, &route, visitor, &authority, request, waiting).await
+        let is_tls = overlay.tls_services.contains(&route.service);
+        drop(overlay);
+        forwarding::forward(
+            &self.tasks,
+            &route,
+            is_tls,
+            visitor,
+            &authority,
+            request,
+            waiting,
+        )
+        .await
     }
+}
+
+/// Whether a proxy in front says that it has ended TLS. A client that lies about this only gives up its own protection.
+fn came_over_https<B>(request: &Request<B>) -> bool {
+    // The first entry is that of the proxy next to the visitor.
+    let first = |name| {
+        request
+            .headers()
+            .get(name)?
+            .to_str()
+            .ok()?
+            .split(',')
+            .next()
+    };
+    let mut pairs = first("forwarded")
+        .into_iter()
+        .flat_map(|entry| entry.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    let scheme = first("x-forwarded-proto")
+        .or_else(|| Some(pairs.find(|(key, _)| key.eq_ignore_ascii_case("proto"))?.1));
+    let scheme = scheme.unwrap_or_default().trim_matches([' ', '"']);
+    // Traefik writes `wss` for WebSockets.
+    ["https", "wss"]
+        .iter()
+        .any(|secure| scheme.eq_ignore_ascii_case(secure))
 }
 
 /// The host and port that a request names.

@@ -112,6 +112,9 @@ impl Body {
     }
 }
 
+/// The body of a request to a task: that of the client, or none.
+pub(super) type Sent = Either<Upload, Full<Bytes>>;
+
 /// The body of a request on its way to a task. While it moves, the client's connection is not closed.
 pub(super) struct Upload {
     contents: Incoming,

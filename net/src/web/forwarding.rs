@@ -23,6 +23,7 @@ use super::{
     delivery::{Answered, Body, Upload, Waiting},
     headers, pages,
 };
+use super::{delivery::Sent, grpc, task_tls::Dialect};
 use crate::directory::Route;
 
 /// How many tasks get the same request if they don't answer it. The request itself may make them crash, and the others
@@ -36,9 +37,6 @@ const HEADER_COPIES: usize = 4;
 /// What a header takes in memory apart from its name and value, as RFC 9113 (section 6.5.2) counts it.
 const HEADER_BYTES: usize = 32;
 
-/// The body of a request to a task: that of the client, or none.
-type Sent = Either<Upload, Full<Bytes>>;
-
 /// The two ends of a connection that no longer speaks HTTP: the client's and the task's.
 type Ends = (OnUpgrade, OnUpgrade);
 
@@ -47,6 +45,7 @@ type Ends = (OnUpgrade, OnUpgrade);
 pub(super) async fn forward<T: Tasks>(
     tasks: &T,
     route: &Route,
+    is_tls: bool,
     visitor: Visitor,
     authority: &Authority,
     mut request: Request<Incoming>,
@@ -58,6 +57,10 @@ pub(super) async fn forward<T: Tasks>(
     let size = size(&parts, &body.size_hint());
     let mut body = (!body.is_end_stream()).then_some(body);
     let may_repeat = body.is_none() && client.is_none() && parts.method.is_idempotent();
+    let dialect = Dialect {
+        is_tls,
+        is_http2: grpc::is_call(&parts),
+    };
     let mut tried = Vec::new();
     let mut asked = 0;
     while let Some(connected) = tasks.connect(route, visitor, size, &mut tried).await {
@@ -73,7 +76,18 @@ pub(super) async fn forward<T: Tasks>(
             let chunked = HeaderValue::from_static("chunked");
             request.headers_mut().insert(TRANSFER_ENCODING, chunked);
         }
-        match send(connected, request, client.take(), waiting).await {
+        let sending = async {
+            let Connected { connection, run } = connected;
+            let connected = Connected {
+                connection: dialect.begin(connection, authority.host()).await?,
+                run,
+            };
+            match dialect.is_http2 {
+                true => Box::pin(grpc::send(connected, request, is_tls, waiting)).await,
+                false => Ok(send(connected, request, client.take(), waiting).await?),
+            }
+        };
+        match sending.await {
             Ok(answer) => return answer,
             Err(error) => {
                 tracing::debug!(target: crate::WEB_LOG, service = %route.service, %error, may_repeat, "a task has not answered a request");

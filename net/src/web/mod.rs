@@ -18,10 +18,12 @@ mod cancelled;
 mod certificates;
 mod delivery;
 mod forwarding;
+mod grpc;
 mod headers;
 mod pages;
 mod paths;
 mod serving;
+pub(crate) mod task_tls;
 
 use std::{net::SocketAddr, pin::Pin, sync::Arc};
 

@@ -15,6 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 use super::*;
 
+mod dialects;
 mod http2;
 
 /// A certificate for a.org, and its key.
@@ -180,6 +181,10 @@ const VISITOR: Visitor = Visitor {
 
 /// A proxy that knows the sites a.org and nas.lan. On shop.org, two services answer.
 fn web<T: Tasks>(tasks: T, certificates: Certificates) -> Arc<Web<T>> {
+    web_with(tasks, certificates, Overlay::default())
+}
+
+fn web_with<T: Tasks>(tasks: T, certificates: Certificates, overlay: Overlay) -> Arc<Web<T>> {
     let route = Route {
         path: "/".into(),
         service: ServiceId(1),
@@ -202,7 +207,7 @@ fn web<T: Tasks>(tasks: T, certificates: Certificates) -> Arc<Web<T>> {
     Arc::new(Web::new(
         tasks,
         watch::channel(Arc::new(directory)).1,
-        watch::Sender::default().subscribe(),
+        watch::channel(Arc::new(overlay)).1,
         watch::channel(Arc::new(certificates)).1,
         CancellationToken::new(),
     ))

@@ -22,6 +22,7 @@ use super::{
     socket::{AddressedSocket, Inbound, Received},
     table::{Delivery, FirstPacket, Key, ServicePermit, Table},
 };
+use crate::directory::Protocol;
 use crate::packet_filter::conntrack::Tracking;
 
 /// Pause after an error, before the next attempt.
@@ -212,6 +213,9 @@ async fn take(
     let mut inbound = Inbound::new();
     loop {
         let received = match reply.socket.receive(&mut inbound).await {
+            Ok(Received { size: 0, from, .. }) if forwarder.knocks.hear(Protocol::Udp, from) => {
+                continue;
+            }
             Ok(received) => received,
             Err(error) => {
                 tracing::debug!(target: crate::BALANCER_LOG, %error, "can't receive a packet");
