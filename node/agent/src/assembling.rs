@@ -51,7 +51,7 @@ impl Start {
         let (store, memory, zone_votes) = self.recall(entered, contained).await?;
         let (inputs, input_queue) = mpsc::channel(QUEUE);
         let (moves, moving) = mpsc::channel(1);
-        let (closed, networks) = (frontend.balancer.closed_ports(), self.engine.networks());
+        let networks = self.engine.networks();
         let planner = PlannerThread::start(inputs.clone())?;
         let secret = self.identity.secret.clone();
         let vault = Vault::new(secret.clone());
@@ -62,7 +62,7 @@ impl Start {
             .follow_edits(move |edited| of_tasks.edit(edited));
         let disk = DiskThread::start(store, self.identity, inputs.clone())?;
         let (sites, trouble) = (frontend.site_troubles, disk.trouble());
-        let ports = PortTroubles::new(closed, sites, networks.clone(), trouble);
+        let ports = PortTroubles::new(&frontend.balancer, sites, networks.clone(), trouble);
         let guests = Guests::of(networks);
         let hostname = frontend.facts.hostname.clone();
         let addresses = frontend.addresses.now();

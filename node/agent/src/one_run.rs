@@ -144,9 +144,6 @@ impl Start {
             self.args.generic_resources()?,
         );
         machine.notifies = self.args.notify.iter().map(Recipient::digest).collect();
-        if self.engine.networks().is_some() && !self.args.no_tunnel {
-            crate::balancing::offer_tunnel(&mut machine).await;
-        }
         let (devices, presence) = Devices::load(&self.args.data_dir);
         let (facts, adopted) = tokio::select! {
             begun = self.engine.begin(&self.args, machine, presence) => begun,

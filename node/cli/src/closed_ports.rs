@@ -48,7 +48,8 @@ pub(super) fn has_sites(service: &Service) -> bool {
         .is_some_and(|hosts| !hosts.is_empty())
 }
 
-fn closed_ports(service: &Service, nodes: &[Node]) -> Vec<String> {
+/// One sentence for each port of a service and each machine on which it is closed.
+pub(crate) fn closed_ports(service: &Service, nodes: &[Node]) -> Vec<String> {
     let name = service.spec.name.as_str();
     let ports = ports(service);
     let mut closed = Vec::new();

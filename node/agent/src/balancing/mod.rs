@@ -13,9 +13,6 @@ mod service_variables;
 mod sites;
 
 pub(crate) use self::{
-    directory::follow,
-    guests::Guests,
-    overlay::{has_tunnel, offer_tunnel},
-    port_troubles::PortTroubles,
+    directory::follow, guests::Guests, port_troubles::PortTroubles,
     service_variables::service_variables,
 };

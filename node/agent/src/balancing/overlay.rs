@@ -3,28 +3,15 @@
 use shoal_net::directory::{Backend, Overlay};
 use shoal_runtime::template;
 use shoal_scheduler::{
+    sites::{self, Issuer},
     spec::ServiceSpec,
-    view::{Clients, ClusterView, NodeFacts},
+    view::{Clients, ClusterView, NodeStatus},
 };
 
-/// A node with the tunnel reports this among its plugins.
-const TUNNEL: &str = "Network/tunnel";
+use crate::system::tunnel;
+
 /// The length of a container's short id, which is also its default host name.
 const SHORT_ID: usize = 12;
-
-/// Adds the tunnel to this machine's facts, if it can have one.
-pub(crate) async fn offer_tunnel(facts: &mut NodeFacts) {
-    match shoal_net::tunnel::check().await {
-        Ok(()) => facts.plugins.push(TUNNEL.to_owned()),
-        Err(error) => {
-            tracing::info!(%error, "no tunnel: the proxy carries the traffic between containers")
-        }
-    }
-}
-
-pub(crate) fn has_tunnel(facts: &NodeFacts) -> bool {
-    facts.plugins.iter().any(|plugin| plugin == TUNNEL)
-}
 
 pub(super) fn of(view: &ClusterView) -> Overlay {
     let mut overlay = Overlay::default();
@@ -33,6 +20,19 @@ pub(super) fn of(view: &ClusterView) -> Overlay {
         .values()
         .filter_map(|service| Some((service.id, service.spec.allowed_visitors()?)))
         .collect();
+    let services = view
+        .services
+        .values()
+        .filter(|service| service.spec.site_speaks_tls());
+    overlay.tls_services = services.map(|service| service.id).collect();
+    let certified = sites::issuers(view).into_iter().filter(|(host, issuer)| {
+        matches!(issuer, Issuer::Given(_)) || sites::certificate(view, host, issuer).is_some()
+    });
+    overlay.https_hosts = certified.map(|(host, _)| host).collect();
+    overlay.is_learning = view
+        .nodes
+        .values()
+        .any(|node| node.status == NodeStatus::Unknown && !view.is_distant(node.id));
     let mut add = |name: &str, task, node| {
         overlay
             .host_names
@@ -68,7 +68,7 @@ pub(super) fn of(view: &ClusterView) -> Overlay {
         }
         overlay
             .tunnels
-            .extend(has_tunnel(&node.facts).then_some(node.id));
+            .extend(tunnel::is_offered(&node.facts).then_some(node.id));
         overlay
             .relays
             .extend((node.facts.feature_level >= ServiceSpec::EXTRAS_LEVEL).then_some(node.id));

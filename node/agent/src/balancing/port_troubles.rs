@@ -1,11 +1,14 @@
 //! Tells the other nodes on which ports this node can't listen, for which websites it can't get a certificate, which
-//! networks have another range of addresses here, and whether this node can't write to its disk.
+//! networks have another range of addresses or are blocked here, and whether this node can't write to its disk.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use shoal_membership::NetworkId;
 use shoal_net::{
-    balancer::{ClosedPort, ClosedPortChanges},
+    balancer::{Balancer, ClosedPort, ClosedPortChanges},
     directory::{LocalNetworks, Protocol},
+    tunnel,
 };
 use shoal_scheduler::{
     observed::{PORTS_MAX, PortTrouble},
@@ -23,6 +26,7 @@ const HTTPS: u16 = 443;
 pub(crate) struct PortTroubles {
     changes: ClosedPortChanges,
     closed: Vec<ClosedPort>,
+    blocked: watch::Receiver<BTreeSet<NetworkId>>,
     sites: watch::Receiver<SiteTroubles>,
     /// `None` on a node without a container engine.
     networks: Option<watch::Receiver<Arc<LocalNetworks>>>,
@@ -33,13 +37,14 @@ pub(crate) struct PortTroubles {
 
 impl PortTroubles {
     pub(crate) fn new(
-        changes: ClosedPortChanges,
+        balancer: &Balancer,
         sites: watch::Receiver<SiteTroubles>,
         networks: Option<watch::Receiver<Arc<LocalNetworks>>>,
         disk: watch::Receiver<String>,
     ) -> Self {
         Self {
-            changes,
+            changes: balancer.closed_ports(),
+            blocked: balancer.blocked(),
             closed: Vec::new(),
             sites,
             networks,
@@ -58,6 +63,7 @@ impl PortTroubles {
                 Ok(()) = self.sites.changed() => {}
                 Some(()) = next(self.networks.as_mut()) => {}
                 Ok(()) = self.disk.changed() => {}
+                Ok(()) = self.blocked.changed() => {}
             }
             let all = self.all();
             // The networks change with each container on them.
@@ -73,7 +79,16 @@ impl PortTroubles {
         let networks = self.networks.as_mut();
         let networks = networks.map(|networks| networks.borrow_and_update().clone());
         let disk = self.disk.borrow_and_update();
-        troubles(&disk, &self.closed, &sites, &networks.unwrap_or_default())
+        let mut all = troubles(&disk, &self.closed, &sites, &networks.unwrap_or_default());
+        all.extend(self.blocked.borrow_and_update().iter().map(|network| PortTrouble {
+            port: 0,
+            protocol: spec::Protocol::Tcp,
+            words: format!("{}. Let it forward from and to the interfaces sht*, or set SHOAL_NO_TUNNEL=true", tunnel::BLOCKED),
+            site: String::new(),
+            network: Some(*network),
+        }));
+        all.truncate(PORTS_MAX);
+        all
     }
 }
 

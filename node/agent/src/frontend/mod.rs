@@ -360,7 +360,7 @@ impl Start {
         let networks = networks.unwrap_or_else(none);
         let (directory, mut options) =
             balancing::follow(view.clone(), self.engine.client().late_guests());
-        options.has_tunnel = balancing::has_tunnel(facts);
+        options.tunnel = self.engine.tunnel();
         options.connections_max = self.args.max_connections.map(|number| number as usize);
         options.memory_bytes = facts.memory_bytes.try_into().ok();
         let names = Names {

@@ -7,3 +7,4 @@ pub(crate) mod log;
 pub(crate) mod shutdown;
 pub(crate) mod signals;
 pub(crate) mod thread;
+pub(crate) mod tunnel;

@@ -19,6 +19,7 @@ use shoal_scheduler::view::NodeFacts;
 use tokio::sync::{mpsc, watch};
 
 use super::devices::Presence;
+use crate::system::tunnel;
 
 /// Docker's default socket.
 const DEFAULT_SOCKET: &str = "/var/run/docker.sock";
@@ -36,6 +37,7 @@ pub(crate) struct LocalEngine {
     devices: Option<watch::Receiver<Presence>>,
     full_disks: Option<watch::Receiver<Vec<String>>>,
     sockets: Option<ApiSockets>,
+    tunnel: Option<watch::Receiver<bool>>,
 }
 
 /// News about the engine, for the peer.
@@ -80,6 +82,7 @@ impl LocalEngine {
             devices: None,
             full_disks: None,
             sockets: Some(runtime.sockets()),
+            tunnel: None,
         };
         Ok((engine, Some(Box::new(runtime))))
     }
@@ -99,6 +102,11 @@ impl LocalEngine {
         self.networks.clone()
     }
 
+    /// Whether this machine has the tunnel. `None`: it never will.
+    pub(crate) fn tunnel(&self) -> Option<watch::Receiver<bool>> {
+        self.tunnel.clone()
+    }
+
     /// Adds the facts about the engine to those about the machine, and finds the containers that earlier runs of the
     /// agent left. If there is no engine, returns only the facts about the machine. If the engine does not answer soon,
     /// adds the reason to them.
@@ -108,6 +116,10 @@ impl LocalEngine {
         mut machine: NodeFacts,
         devices: watch::Receiver<Presence>,
     ) -> (NodeFacts, Vec<FoundTask>) {
+        if let Some(networks) = self.networks().filter(|_| !args.no_tunnel) {
+            let works = self.tunnel.insert(tunnel::follow(networks).await);
+            tunnel::offer(&mut machine, *works.borrow());
+        }
         machine.devices = devices.borrow().clone();
         self.devices = Some(devices);
         self.machine = machine.clone();
@@ -145,6 +157,11 @@ impl LocalEngine {
             Some(disks) = next_value(&mut self.full_disks) => {
                 self.machine.full_disks.clone_from(&disks);
                 self.latest.full_disks = disks;
+                return Some(EngineChange { adopted: Vec::new(), facts: self.latest.clone() });
+            }
+            Some(works) = next_value(&mut self.tunnel) => {
+                tunnel::offer(&mut self.machine, works);
+                tunnel::offer(&mut self.latest, works);
                 return Some(EngineChange { adopted: Vec::new(), facts: self.latest.clone() });
             }
             else => return None,

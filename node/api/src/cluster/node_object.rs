@@ -83,7 +83,9 @@ fn port_troubles(node: &NodeView) -> Vec<PortTrouble> {
 fn network_troubles(node: &NodeView) -> Vec<String> {
     let troubles = node.port_troubles.iter();
     let troubles = troubles.filter(|trouble| trouble.network.is_some());
-    troubles.map(|trouble| trouble.words.clone()).collect()
+    let mut all = Vec::from_iter(troubles.map(|trouble| trouble.words.clone()));
+    all.dedup();
+    all
 }
 
 fn description(node: &NodeView) -> NodeDescription {

@@ -26,7 +26,7 @@ pub enum Subject {
     Disk(String),
     /// The container engine of the node with this id does not answer.
     Engine(String),
-    /// The service does not stay up, or can't start.
+    /// The service does not stay up, can't start, or can't be reached.
     Service(ServiceId),
     /// No machine of this zone holds this floating address.
     Address(String, std::net::IpAddr),
@@ -91,6 +91,17 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
                     failures::slot_name(view, service, *slot)
                 )
             });
+        }
+    }
+    if view
+        .nodes
+        .values()
+        .any(|node| !node.port_troubles.is_empty())
+    {
+        for service in view.services.values() {
+            if let Some(text) = super::paths::alarm(view, service) {
+                alarms.entry(Subject::Service(service.id)).or_insert(text);
+            }
         }
     }
     for (subject, text) in before {

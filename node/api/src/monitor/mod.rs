@@ -13,6 +13,7 @@ pub mod failures;
 mod machine;
 pub(crate) mod message;
 mod notifier;
+pub(crate) mod paths;
 mod patience;
 mod recorder;
 mod site_alarms;

@@ -2,6 +2,7 @@
 
 mod lan;
 mod names;
+mod other_programs;
 mod outages;
 mod proxy;
 mod sockets;

@@ -35,6 +35,7 @@ pub(crate) async fn get(State(handle): State<AgentHandle>) -> Result<Response, A
         .as_ref()
         .filter(|person| person.namespace().is_some());
     let mut status = Status::default();
+    status.warnings = crate::monitor::paths::warnings(&view);
     for (subject, text) in handle.monitor.observations.borrow().alarms.clone() {
         // A restore is over, so there is nothing to repair.
         let list = if matches!(subject, Subject::Restore(..)) {
