@@ -12,7 +12,7 @@ const REASON_MAX: usize = 200;
 
 type Held = BTreeMap<Port, String>;
 
-/// The published ports on which this node can't listen now.
+/// The published ports that are closed on this node now.
 #[derive(Debug, Default)]
 pub(super) struct ClosedPorts(watch::Sender<Held>);
 
@@ -47,7 +47,7 @@ impl ClosedPorts {
     }
 }
 
-/// A published port on which this node can't listen.
+/// A published port that is closed on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClosedPort {
     /// The port.
@@ -58,12 +58,12 @@ pub struct ClosedPort {
     pub reason: String,
 }
 
-/// Reports the published ports on which this node can't listen.
+/// Reports the published ports that are closed on this node.
 #[derive(Debug)]
 pub struct ClosedPortChanges(watch::Receiver<Held>);
 
 impl ClosedPortChanges {
-    /// Waits for a change, and returns all published ports on which this node can't listen, the lowest first. Returns
+    /// Waits for a change, and returns all published ports that are closed on this node, the lowest first. Returns
     /// `None` after the balancer has ended. No change is lost if this is cancelled.
     pub async fn changed(&mut self) -> Option<Vec<ClosedPort>> {
         self.0.changed().await.ok()?;

@@ -2,7 +2,8 @@
 //!
 //! The asking node opens a stream with a [`KnockRequest`]. The witness answers with the port from which it will knock. The
 //! asking node tells its listeners, and sends a byte. The witness connects, or sends an empty packet, and answers 1 if it
-//! has got a connection, or else 0. It knocks only at the address from which the stream comes.
+//! has got a connection, or else 0. It knocks only at the address from which the stream comes, or at one on which a service
+//! publishes a port.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,11 +34,13 @@ const EXCHANGE_TIME_MAX: Duration = Duration::from_secs(15);
 /// The maximum number of knocks that this node makes at a time.
 const SERVED_MAX: usize = 128;
 
+/// A port, and the only address on which it listens. `None`: the node's usual addresses.
+pub(super) type Place = (Port, Option<IpAddr>);
 type Expected = BTreeMap<(Protocol, SocketAddr), oneshot::Sender<()>>;
 
 pub(super) struct Knocks {
     /// The ports that should be open to other machines.
-    pub(super) ports: watch::Sender<BTreeSet<Port>>,
+    pub(super) ports: watch::Sender<BTreeSet<Place>>,
     /// A digest of this machine's firewall.
     pub(super) firewall: watch::Sender<Option<blake3::Hash>>,
     /// The sources of the knocks that are on their way here.
@@ -59,7 +62,7 @@ impl Knocks {
         !self.ports.borrow().is_empty()
     }
 
-    pub(super) fn set_ports(&self, ports: BTreeSet<Port>) {
+    pub(super) fn set_ports(&self, ports: BTreeSet<Place>) {
         self.ports
             .send_if_modified(|known| std::mem::replace(known, ports) != *known);
     }
@@ -88,11 +91,18 @@ impl Knocks {
         &self,
         endpoint: &Endpoint,
         witness: NodeId,
-        (port, protocol): Port,
+        ((port, protocol), only): Place,
     ) -> Option<bool> {
         let asking = async {
             let address = own_address(endpoint, witness).await?;
+            // The witness may have no way to an address of another interface, such as that of a VPN.
+            if only.is_some_and(|only| {
+                only.is_ipv4() != address.is_ipv4() || interface_of(only) != interface_of(address)
+            }) {
+                return None;
+            }
             let request = KnockRequest {
+                only,
                 address,
                 port,
                 is_udp: protocol == Protocol::Udp,
@@ -135,7 +145,7 @@ async fn knock(
     mut send: SendStream,
     mut recv: RecvStream,
 ) -> io::Result<()> {
-    let to = SocketAddr::new(request.address, request.port);
+    let to = SocketAddr::new(request.only.unwrap_or(request.address), request.port);
     let own = send.connection().local_ip().map(|own| own.to_canonical());
     let from = SocketAddr::new(own.unwrap_or_else(|| any_like(to)), 0);
     let mut announce = async |source: SocketAddr| {
@@ -176,6 +186,17 @@ fn any_like(address: SocketAddr) -> IpAddr {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     }
+}
+
+/// The name of the interface that has an address, without the label of an alias.
+pub(super) fn interface_of(address: IpAddr) -> Option<String> {
+    let found = nix::ifaddrs::getifaddrs().ok()?.find(|one| {
+        one.address.is_some_and(|own| {
+            own.as_sockaddr_in().is_some_and(|own| own.ip() == address)
+                || own.as_sockaddr_in6().is_some_and(|own| own.ip() == address)
+        })
+    });
+    found?.interface_name.split(':').next().map(str::to_owned)
 }
 
 /// The address from which this machine sends to another node.

@@ -18,6 +18,7 @@
 
 mod accepting;
 mod address_listeners;
+mod blockage;
 mod bridge_sockets;
 mod client_address_rules;
 mod closed_ports;
@@ -58,17 +59,18 @@ use shoal_membership::{NetworkId, NodeId, ServiceId, TaskId};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use self::{
-    closed_ports::ClosedPorts,
-    permits::{Party, Permits},
-    wire::ConnectRequest,
-};
 pub use self::{
+    blockage::Blockage,
     closed_ports::{ClosedPort, ClosedPortChanges},
     kept_listeners::KeptListeners,
     settings::{BalancerOptions, BalancerSettings, TaskAddresses},
     site_checks::SiteFault,
     traffic::{NodeTraffic, Traffic, TrafficCounters},
+};
+use self::{
+    closed_ports::ClosedPorts,
+    permits::{Party, Permits},
+    wire::ConnectRequest,
 };
 use crate::{
     Endpoint, RecvStream, SendStream, StreamHeader,
@@ -149,8 +151,7 @@ struct ContainerAccess {
     names: Arc<Names>,
     overlay: watch::Receiver<Arc<Overlay>>,
     has_tunnel: watch::Receiver<bool>,
-    /// The networks to which a firewall does not let the tunnel through.
-    blocked: watch::Sender<BTreeSet<NetworkId>>,
+    blocked: watch::Sender<BTreeSet<(Blockage, NetworkId)>>,
     /// The networks on which containers can reach services through this balancer.
     opened: watch::Sender<BTreeSet<NetworkId>>,
     /// The name of this agent's tables in nftables, and of its chain in iptables.
@@ -310,8 +311,8 @@ impl Balancer {
         self.access.opened.subscribe()
     }
 
-    /// The networks whose containers on this machine get nothing through the tunnel, because a firewall drops it.
-    pub fn blocked(&self) -> watch::Receiver<BTreeSet<NetworkId>> {
+    /// What this machine's firewall drops, on which networks.
+    pub fn blocked(&self) -> watch::Receiver<BTreeSet<(Blockage, NetworkId)>> {
         self.access.blocked.subscribe()
     }
 
@@ -344,8 +345,13 @@ impl Balancer {
         recv: RecvStream,
     ) -> Option<(SendStream, RecvStream)> {
         if let Some(asked) = wire::KnockRequest::of_header(&header.0) {
-            let forwarder = self.forwarder.clone();
-            tokio::spawn(async move { forwarder.knocks.serve(asked, send, recv).await });
+            let (forwarder, published) = (self.forwarder.clone(), self.ports.addresses.borrow());
+            if asked
+                .only
+                .is_none_or(|only| published.values().flatten().any(|address| *address == only))
+            {
+                tokio::spawn(async move { forwarder.knocks.serve(asked, send, recv).await });
+            }
             return None;
         }
         if let Some(asked) = wire::RelayRequest::of_header(&header.0) {

@@ -17,6 +17,7 @@ use tokio::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::knocks::Place;
 use super::{
     PortListeners, accepting::accept, destination::Destination, flows::PublishedPackets,
     kept_listeners::KeptListeners, sites,
@@ -32,9 +33,6 @@ const NEVER: Duration = Duration::from_secs(86_400);
 /// After a restart of the agent, clients of a port that was open before wait at most this long for a task of its
 /// service.
 const WAIT_FOR_TASKS_MAX: Duration = Duration::from_secs(10);
-
-/// A port, and the only address on which it listens. `None`: the node's usual addresses.
-type Place = (Port, Option<IpAddr>);
 
 /// What answers the clients of a port.
 enum Behind {
@@ -124,11 +122,8 @@ pub(super) async fn keep(ports: Arc<PortListeners>, are_published: watch::Sender
         }
         let public = open
             .keys()
-            .filter(|(_, only)| only.is_none() && !ports.listen.is_loopback());
-        ports
-            .forwarder
-            .knocks
-            .set_ports(public.map(|(port, _)| *port).collect());
+            .filter(|(_, only)| !only.unwrap_or(ports.listen).is_loopback());
+        ports.forwarder.knocks.set_ports(public.copied().collect());
         // The rules for clients' addresses must stand before the port opens for its first client.
         let has_ports = count > 0 || !directory.borrow().published.is_empty();
         are_published.send_if_modified(|known| std::mem::replace(known, has_ports) != has_ports);

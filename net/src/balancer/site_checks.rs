@@ -102,12 +102,11 @@ impl Balancer {
 
 impl Check<'_> {
     async fn fault(&self, is_tls: bool) -> Option<SiteFault> {
-        let port = self.destination.target;
+        let (port, began) = (self.destination.target, tokio::time::Instant::now());
         let answers = async |is_tls, is_http2| {
             matches!(
                 self.ask(Dialect { is_tls, is_http2 }, GUESS_TIME_MAX).await,
-                Ok(Some(_))
-            )
+                Ok(Some(status)) if is_tls || status != 400)
         };
         match self
             .ask(
@@ -124,7 +123,7 @@ impl Check<'_> {
             Err(_) => Some(SiteFault::Closed(port)),
             // 501 only says that the program does not know `HEAD`.
             Ok(Some(status @ (500 | 502..=504))) => Some(SiteFault::Status(status)),
-            // So do nginx, Tomcat and Go answer if they expect TLS. Other programs would log each handshake as garbage.
+            // nginx, Tomcat and Go answer 400 if they expect TLS. Try that only once: other programs log it as garbage.
             Ok(Some(400)) if !is_tls && !self.balancer.plain_tasks().contains(&self.task) => {
                 let secure = Dialect {
                     is_tls: true,
@@ -137,7 +136,8 @@ impl Check<'_> {
                 needs_tls.then_some(SiteFault::NeedsTls(port))
             }
             Ok(Some(_)) => None,
-            Ok(None) if answers(is_tls, true).await => None,
+            // A server of gRPC ends the connection at once. One in front of a hanging program would greet, too.
+            Ok(None) if began.elapsed() < ANSWER_TIME_MAX && answers(is_tls, true).await => None,
             Ok(None) if answers(!is_tls, false).await || answers(!is_tls, true).await => {
                 Some(match is_tls {
                     true => SiteFault::LacksTls(port),

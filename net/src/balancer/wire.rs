@@ -87,9 +87,11 @@ pub(super) struct KnockRequest {
     pub(super) address: std::net::IpAddr,
     pub(super) port: u16,
     pub(super) is_udp: bool,
+    /// Where to knock instead, if the port is published on one address.
+    pub(super) only: Option<std::net::IpAddr>,
 }
 
-numbered!(KnockRequest { 1 address required, 2 port required, 3 is_udp });
+numbered!(KnockRequest { 1 address required, 2 port required, 3 is_udp, 4 only });
 
 impl KnockRequest {
     pub(super) fn to_header(self) -> Vec<u8> {

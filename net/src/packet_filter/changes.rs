@@ -17,10 +17,11 @@ use tokio::{
 
 /// `NFNLGRP_NFTABLES`, as a bit.
 const NFTABLES: u32 = 1 << 6;
-/// `RTMGRP_IPV4_ROUTE` and `RTMGRP_IPV4_RULE`.
-const ROUTING: u32 = 0x40 | 0x80;
+/// `RTMGRP_LINK`, `RTMGRP_IPV4_ROUTE` and `RTMGRP_IPV4_RULE`.
+const ROUTING: u32 = 0x01 | 0x40 | 0x80;
 /// The other program may have more to do.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Some effects of a change show only later. So further checks follow, with growing pauses up to this one.
 const CHECK_EVERY: Duration = Duration::from_secs(120);
 
 /// `None`: this process may not listen.
@@ -55,7 +56,7 @@ impl Changes {
         Self {
             firewall: subscribe(SockProtocol::NetlinkNetFilter, NFTABLES).ok(),
             routing: subscribe(SockProtocol::NetlinkRoute, ROUTING).ok(),
-            pause: PAUSE,
+            pause: CHECK_EVERY,
             due: Instant::now() + CHECK_EVERY,
         }
     }
@@ -68,22 +69,14 @@ impl Changes {
                 Some(_) = next(&self.firewall) => {}
                 Some(_) = next(&self.routing) => {}
             }
-            self.expect();
+            self.check_soon();
         }
-        self.due = Instant::now() + CHECK_EVERY;
+        self.pause = CHECK_EVERY.min(self.pause * 4);
+        self.due = Instant::now() + self.pause;
     }
 
-    /// Asks for a check soon.
-    pub(crate) fn expect(&mut self) {
-        self.due = self.due.min(Instant::now() + self.pause);
-    }
-
-    /// A repair is a change, too. So the checks slow down while repairs are in vain.
-    pub(crate) fn slow_down(&mut self, is_in_vain: bool) {
-        self.pause = if is_in_vain {
-            CHECK_EVERY.min(self.pause * 2)
-        } else {
-            PAUSE
-        };
+    pub(crate) fn check_soon(&mut self) {
+        self.pause = PAUSE;
+        self.due = self.due.min(Instant::now() + PAUSE);
     }
 }

@@ -395,7 +395,10 @@ mod tests {
     fn purging_the_package_removes_the_rules_of_its_agent() {
         let script = include_str!("../../../node/packaging/debian/postrm");
         let table = super::super::name_of_rules(std::path::Path::new("/var/lib/shoal"));
-        let named = format!("table={table} mark={}", ClientAddresses::new(&table).number);
+        let named = format!(
+            "table={table} mark={}",
+            ClientAddresses::new(&table).delivery.0
+        );
         assert!(script.contains(&named), "postrm must contain {named}");
         let firewall = r#"--delete INPUT --jump "$table""#;
         assert!(script.contains(firewall), "postrm must contain {firewall}");
@@ -405,10 +408,10 @@ mod tests {
     fn the_marks_of_agents_stay_below_those_of_kubernetes() {
         for number in 0..100 {
             let addresses = ClientAddresses::new(&format!("shoal_{number}"));
-            let number: u32 = addresses.number.parse().unwrap();
+            let number: u32 = addresses.delivery.0;
             assert!((FIRST..0x4000).contains(&number), "{number}");
         }
-        let text = rules("shoal_x_sources", "7900");
+        let text = rules("shoal_x_sources", 7900);
         assert!(
             text.contains("socket transparent 1 meta mark set 7900"),
             "{text}"

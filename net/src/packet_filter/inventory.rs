@@ -9,7 +9,7 @@ use super::commands::output;
 const RULESET: &str = "nft --handle --stateless --terse list ruleset";
 
 /// Something that should be in the kernel.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Item {
     /// A table of nftables, such as `inet filter`, with the number of its chains and rules.
     Table(String, usize),
@@ -17,6 +17,15 @@ pub(crate) enum Item {
     Line(&'static str, String),
     /// This setting below `/proc/sys/net` is not 0.
     Enabled(String),
+}
+
+impl std::fmt::Display for Item {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Table(name, _) => write!(f, "table {name}"),
+            Self::Line(_, words) | Self::Enabled(words) => f.write_str(words),
+        }
+    }
 }
 
 impl Item {
@@ -79,17 +88,7 @@ impl Inventory {
         self.0.get(command)?.as_deref()
     }
 
-    /// The first of these items that is missing.
-    pub(crate) async fn missing(&mut self, items: Vec<Item>) -> Option<Item> {
-        for item in items {
-            if self.lacks(&item).await {
-                return Some(item);
-            }
-        }
-        None
-    }
-
-    async fn lacks(&mut self, item: &Item) -> bool {
+    pub(crate) async fn lacks(&mut self, item: &Item) -> bool {
         match item {
             Item::Table(name, entries) => {
                 // An old `nft` may be unable to print the tables of other programs.

@@ -122,6 +122,18 @@ pub(crate) fn items(table: &str, redirects: &[Redirect]) -> Vec<Item> {
     kinds(redirects).map(item).collect()
 }
 
+/// The numbers of DNS questions of containers before this machine's firewalls, and behind them. [`replace`] resets both.
+pub(crate) async fn questions(table: &str) -> Option<(u64, u64)> {
+    let rules = super::commands::output(&format!("nft list table ip {table}"))
+        .await
+        .ok()?;
+    let mut counts = rules
+        .split(" counter packets ")
+        .skip(1)
+        .map(|rest| rest.split(' ').next()?.parse().ok());
+    counts.next()?.zip(counts.next()?)
+}
+
 /// The families that have a table.
 fn kinds(redirects: &[Redirect]) -> impl Iterator<Item = Kind> {
     let four = (!redirects.is_empty()).then_some(Kind::V4);
@@ -182,12 +194,27 @@ fn rules(kind: Kind, table: &str, redirects: &[Redirect]) -> String {
         }
     }
     if !led.is_empty() {
+        let gateways = Vec::from_iter(
+            redirects
+                .iter()
+                .map(|one| one.network.range.gateway.to_string()),
+        )
+        .join(", ");
+        let counting = [("asked", -1_000), ("heard", 1_000)].map(|(chain, priority)| {
+            format!(" chain {chain} {{\n  type filter hook input priority {priority};\n  \
+                 ct status dnat ct protocol udp ct original proto-dst {NAMES} ip daddr {{ {gateways} }} counter\n }}\n")
+        });
+        let counting = if kind == Kind::V4 {
+            counting.concat()
+        } else {
+            String::new()
+        };
         let _ = write!(
             text,
             "table {family} {table} {{\n chain services {{\n  \
              type nat hook prerouting priority {PRIORITY}; policy accept;\n{led} }}\n \
              chain refused {{\n  type filter hook input priority 0; policy accept;\n{refused} }}\n \
-             chain forged {{\n  type filter hook output priority 0; policy accept;\n{forged} }}\n}}\n"
+             chain forged {{\n  type filter hook output priority 0; policy accept;\n{forged} }}\n{counting}}}\n"
         );
     }
     text
@@ -320,9 +347,15 @@ mod tests {
             iifname \"sh0123\" ip daddr 10.0.0.1 udp dport 53 redirect to :6000\n }\n \
             chain refused {\n  type filter hook input priority 0; policy accept;\n  \
             iifname \"sh0123\" ip daddr 10.0.0.0/20 ip daddr != 10.0.0.1 ct direction original meta l4proto tcp reject with tcp reset\n  \
-            iifname \"sh0123\" ip daddr 10.0.0.0/20 ip daddr != 10.0.0.1 ct direction original meta l4proto udp reject with icmp port-unreachable\n }\n \
+            iifname \"sh0123\" ip daddr 10.0.0.0/20 ip daddr != 10.0.0.1 ct direction original meta l4proto udp reject with icmp port-unreachable\n  \
+            iifname \"sh0123\" ip daddr 10.0.0.1 udp dport 53 drop\n }\n \
             chain forged {\n  type filter hook output priority 0; policy accept;\n  \
-            oifname \"sh0123\" ip saddr 10.0.0.0/20 ip saddr != 10.0.0.1 meta skuid != AGENT reject\n }\n}\n";
+            oifname \"sh0123\" ip protocol icmp ct protocol udp ct original ip daddr 10.0.0.1 ct original proto-dst 53 drop\n  \
+            oifname \"sh0123\" ip saddr 10.0.0.0/20 ip saddr != 10.0.0.1 meta skuid != AGENT reject\n }\n \
+            chain asked {\n  type filter hook input priority -1000;\n  \
+            ct status dnat ct protocol udp ct original proto-dst 53 ip daddr { 10.0.0.1 } counter\n }\n \
+            chain heard {\n  type filter hook input priority 1000;\n  \
+            ct status dnat ct protocol udp ct original proto-dst 53 ip daddr { 10.0.0.1 } counter\n }\n}\n";
         let agent = geteuid().to_string();
         assert_eq!(text, expected.replace("AGENT", &agent));
         assert!(

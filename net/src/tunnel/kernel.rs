@@ -109,6 +109,7 @@ impl Kernel {
     pub(super) async fn route(&mut self, plan: &Plan) -> io::Result<()> {
         if self.applied.openings.is_empty() {
             output(&format!("ip link set {} up", self.device)).await?;
+            set(&format!("ipv4/conf/{}/forwarding", self.device), 1)?;
             self.tell_firewalld("add").await;
         }
         self.open_firewall("iptables").await;
@@ -226,6 +227,7 @@ impl Kernel {
     /// What should be in the kernel.
     pub(super) async fn items(&self, plan: &Plan, inventory: &mut Inventory) -> Vec<Item> {
         let (device, mut items) = (&self.device, Vec::from_iter(self.table.item()));
+        items.push(Item::Enabled(format!("ipv4/conf/{device}/forwarding")));
         for (program, openings) in &self.applied.openings {
             items.extend(
                 openings

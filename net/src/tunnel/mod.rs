@@ -33,9 +33,6 @@ use self::{device::Device, kernel::Kernel, router::Router, services::Services};
 use crate::Endpoint;
 use crate::packet_filter::inventory::{Inventory, Item};
 
-/// How the report begins that the tunnel's packets don't reach a network.
-pub const BLOCKED: &str = "its firewall drops what containers of other machines send";
-
 /// Keeps the tunnel in step with the networks. Without any, it has no device, and only relays.
 pub(crate) struct Tunnel {
     router: Arc<Router>,

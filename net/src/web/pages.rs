@@ -62,7 +62,7 @@ pub(super) fn no_task(port: u16) -> Response<Body> {
 /// A task took the request, but did not answer.
 pub(super) fn no_answer() -> Response<Body> {
     let words = "The site's task closed the connection before it answered. Try again soon.\n\nIf this cluster is yours: \
-                 see shoal service logs\n";
+                 see shoal site ls, and shoal service logs\n";
     later(StatusCode::BAD_GATEWAY, words)
 }
 

@@ -1,4 +1,4 @@
-//! Serves the connection of one client: HTTP/1.1, and over TLS also HTTP/2.
+//! Serves the connection of one client: HTTP/1.1 or HTTP/2.
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
@@ -10,6 +10,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::timeout,
@@ -28,6 +29,8 @@ const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 const HEADERS_TIME_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of requests at a time on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 64;
+/// The first bytes of a client that speaks HTTP/2 without TLS, as those of gRPC do.
+const HTTP2_START: &[u8] = b"PRI ";
 
 impl<T: Tasks> Web<T> {
     /// Serves a client until its connection ends.
@@ -36,7 +39,12 @@ impl<T: Tasks> Web<T> {
         C: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         if !visitor.is_secure {
-            return self.serve_http1(connection, visitor).await;
+            let mut connection = BufReader::with_capacity(HTTP2_START.len(), connection);
+            return match timeout(HEADERS_TIME_MAX, connection.fill_buf()).await {
+                Ok(Ok(HTTP2_START)) => self.serve_http2(connection, visitor).await,
+                Ok(Ok(_)) => self.serve_http1(connection, visitor).await,
+                _ => log_closed(visitor, "it sent no request"),
+            };
         }
         let connection = match timeout(HANDSHAKE_TIME_MAX, self.tls.accept(connection)).await {
             Ok(Ok(connection)) => connection,

@@ -1,12 +1,24 @@
 //! Names the machines on which ports of services are closed, for example because another program uses them, and says
 //! what is wrong with websites.
 
+use std::time::Duration;
+
 use shoal_api_types::objects::{Node, Service};
 use shoal_client::error::CliError;
 use shoal_scheduler::spec::{Protocol, PublishMode};
 use shoal_scheduler::spec::{SITE_PORTS, ServiceSpec};
 
 use super::{format::words::harmless, session::Session};
+
+/// The machines open a port when its task runs, and report within this time if they can't.
+const OPENING_TIME: Duration = Duration::from_millis(500);
+
+/// Waits until the machines have tried to open the ports of services whose tasks have run for this long.
+pub(super) async fn wait_for_reports(services: &[Service], running_for: Duration) {
+    if services.iter().any(|service| !ports(service).is_empty()) {
+        tokio::time::sleep(OPENING_TIME.saturating_sub(running_for)).await;
+    }
+}
 
 /// Prints on which machines ports of these services are closed, and what is wrong with their websites. The list of tasks
 /// is not enough: every machine opens the ports, also without a task of the service, and the list cuts long texts.
@@ -48,8 +60,7 @@ pub(super) fn has_sites(service: &Service) -> bool {
         .is_some_and(|hosts| !hosts.is_empty())
 }
 
-/// One sentence for each port of a service and each machine on which it is closed.
-pub(crate) fn closed_ports(service: &Service, nodes: &[Node]) -> Vec<String> {
+fn closed_ports(service: &Service, nodes: &[Node]) -> Vec<String> {
     let name = service.spec.name.as_str();
     let ports = ports(service);
     let mut closed = Vec::new();

@@ -62,6 +62,11 @@ fn broken_sites_are_a_warning_a_metric_and_an_alarm() {
         "nc -ll -p 80 -e sh -c \"head -1 >&2; echo HTTP/1.0 503 No\"",
         "host: sick.example.org, certificate: good",
     );
+    stack += &service(
+        "plain",
+        SERVE,
+        "host: plain.example.org, certificate: good, scheme: https",
+    );
     let said = deploy(lab, 1, "--wait", "truth", &stack);
     for words in [
         "expired on",
@@ -80,6 +85,7 @@ fn broken_sites_are_a_warning_a_metric_and_an_alarm() {
         "deaf.example.org broken no",
         "does not listen on port 81",
         "answers with status 503",
+        "speaks plain HTTP on port 80",
         "is not for servers",
     ] {
         soon_says(lab, 2, list, line);

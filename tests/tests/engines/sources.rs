@@ -115,7 +115,7 @@ fn containers_see_the_addresses_of_clients_of_a_published_port() {
     assert!(![first, own.clone()].contains(&bridge), "{bridge}");
 
     // If another program deletes the rules, clients still get answers.
-    assert_eq!(rules(lab, 1), (1, 1));
+    assert_eq!(rules(lab, 1), (2, 1));
     let tables = lab.run(&["run", "1", "nft", "list", "tables"]);
     let table = tables.ok().lines().find(|line| line.contains("_sources"));
     let table = table.unwrap().split_whitespace().last().unwrap().to_owned();
@@ -131,7 +131,7 @@ fn containers_see_the_addresses_of_clients_of_a_published_port() {
         told if told == seen(1, &own) => Ok(()),
         told => Err(format!("{told:?}")),
     });
-    assert_eq!(rules(lab, 1), (1, 1));
+    assert_eq!(rules(lab, 1), (2, 1));
     lab.docker(2, &["stack", "rm", "seeing"]).ok();
     within(SEEN, "the port is closed", || match ask(lab, 3) {
         Err(error) if error.contains("refused") => Ok(()),

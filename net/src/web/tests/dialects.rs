@@ -92,7 +92,7 @@ async fn tasks_are_reached_over_tls_and_grpc_keeps_its_trailers() {
             overlay,
         );
         let (near, far) = duplex(4096);
-        tokio::spawn(web.serve_http2(far, VISITOR));
+        tokio::spawn(web.serve(far, VISITOR));
         let (mut client, connection) =
             client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(near))
                 .await

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use shoal_membership::NetworkId;
 use shoal_net::{
-    balancer::{Balancer, ClosedPort, ClosedPortChanges},
+    balancer::{Balancer, Blockage, ClosedPort, ClosedPortChanges},
     directory::{LocalNetworks, Protocol},
-    tunnel,
 };
 use shoal_scheduler::{
     observed::{PORTS_MAX, PortTrouble},
@@ -26,7 +25,7 @@ const HTTPS: u16 = 443;
 pub(crate) struct PortTroubles {
     changes: ClosedPortChanges,
     closed: Vec<ClosedPort>,
-    blocked: watch::Receiver<BTreeSet<NetworkId>>,
+    blocked: watch::Receiver<BTreeSet<(Blockage, NetworkId)>>,
     sites: watch::Receiver<SiteTroubles>,
     /// `None` on a node without a container engine.
     networks: Option<watch::Receiver<Arc<LocalNetworks>>>,
@@ -80,13 +79,18 @@ impl PortTroubles {
         let networks = networks.map(|networks| networks.borrow_and_update().clone());
         let disk = self.disk.borrow_and_update();
         let mut all = troubles(&disk, &self.closed, &sites, &networks.unwrap_or_default());
-        all.extend(self.blocked.borrow_and_update().iter().map(|network| PortTrouble {
-            port: 0,
-            protocol: spec::Protocol::Tcp,
-            words: format!("{}. Let it forward from and to the interfaces sht*, or set SHOAL_NO_TUNNEL=true", tunnel::BLOCKED),
-            site: String::new(),
-            network: Some(*network),
-        }));
+        all.extend(
+            self.blocked
+                .borrow_and_update()
+                .iter()
+                .map(|(what, network)| PortTrouble {
+                    port: 0,
+                    protocol: spec::Protocol::Tcp,
+                    words: what.to_string(),
+                    site: String::new(),
+                    network: Some(*network),
+                }),
+        );
         all.truncate(PORTS_MAX);
         all
     }

@@ -66,7 +66,9 @@ impl Upkeep {
             let now = wall_time::now();
             self.unused = sites::unused(&view, &self.unused, now);
             let mut duties = sites::duties(&view, &self.unused, now);
-            duties.extend(self.early_renewals(&view, &mut renewal_info, now).await);
+            if !duties.iter().any(|duty| self.failures.is_due(duty)) {
+                duties.extend(self.early_renewals(&view, &mut renewal_info, now).await);
+            }
             self.failures.forget_old(&duties, &issuers);
             let due = duties.iter().find(|duty| self.failures.is_due(duty));
             if let Some(duty) = due {

@@ -1,5 +1,5 @@
-//! Shares credentials of image registries between nodes. A client gives them to one node only. If a registry refuses
-//! an image to a node without credentials, the node asks other members for the credentials of the service.
+//! Shares credentials of image registries between nodes. A client gives them to one node only. Before a node
+//! without credentials pulls an image, it asks other members for those of the service.
 
 use std::{
     sync::{Arc, OnceLock},

@@ -1,8 +1,8 @@
-//! What keeps clients from running tasks: closed ports, and a firewall in the way of the tunnel.
+//! What keeps clients from running tasks: closed ports, and a firewall in the way of containers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_net::tunnel::BLOCKED;
+use shoal_net::balancer::Blockage;
 use shoal_scheduler::{
     spec::PublishMode,
     view::{ClusterView, NodeStatus, NodeView, ServiceView, range_troubles},
@@ -26,16 +26,32 @@ pub(crate) fn warnings(view: &ClusterView) -> Vec<String> {
             .iter()
             .filter(|one| one.is_of_port() || one.network.is_some())
         {
-            let what = match one.is_of_port() {
-                true => format!("port {}/{} is closed on ", one.port, one.protocol),
-                false => String::new(),
-            };
-            all.entry((what, &one.words))
+            let port = one.is_of_port().then_some((one.protocol, one.port));
+            all.entry((port, &one.words))
                 .or_default()
                 .insert(&node.hostname);
         }
     }
-    let sentences = all.into_iter().map(|((what, words), nodes)| {
+    // The ports of a range have the same advice.
+    let mut ranges = Vec::<(_, _, _, u16)>::new();
+    for ((port, words), nodes) in all {
+        match (ranges.last_mut(), port) {
+            (Some((Some(_), same, on, last)), Some((_, number)))
+                if (*same, &*on) == (words, &nodes) && number - 1 == *last =>
+            {
+                *last = number
+            }
+            _ => ranges.push((port, words, nodes, port.map_or(0, |(_, number)| number))),
+        }
+    }
+    let sentences = ranges.into_iter().map(|(port, words, nodes, last)| {
+        let what = match port {
+            Some((protocol, first)) if first < last => {
+                format!("ports {first}-{last}/{protocol} are closed on ")
+            }
+            Some((protocol, port)) => format!("port {port}/{protocol} is closed on "),
+            None => String::new(),
+        };
         let more = match nodes.len().saturating_sub(NAMED_MAX) {
             0 => String::new(),
             count => format!(" and {count} more"),
@@ -48,16 +64,17 @@ pub(crate) fn warnings(view: &ClusterView) -> Vec<String> {
     sentences.collect()
 }
 
-/// The alarm of a service that has a task behind a blocked tunnel, or a port that is closed on all machines.
+/// The alarm of a service that has a task behind such a firewall, or a port that is closed on all machines.
 pub(super) fn alarm(view: &ClusterView, service: &ServiceView) -> Option<String> {
     let name = &service.spec.name;
     let blocked = ready(view).find_map(|node| {
-        let words = range_troubles(view, node, service).find(|words| words.starts_with(BLOCKED))?;
+        let words =
+            range_troubles(view, node, service).find(|words| words.starts_with(Blockage::START))?;
         let has_task = view
             .tasks
             .values()
             .any(|task| task.node == node.id && task.report.service == service.id && task.serves());
-        has_task.then(|| format!("{name} can't be reached on {}: {words:.300}", node.hostname))
+        has_task.then(|| format!("{name} is cut off on {}: {words:.300}", node.hostname))
     });
     let mut ports = service
         .ports
@@ -73,7 +90,7 @@ pub(super) fn alarm(view: &ClusterView, service: &ServiceView) -> Option<String>
             });
             is_closed.then(|| {
                 format!(
-                    "{name} can't be reached: port {number}/{protocol} is closed on all machines"
+                    "{name} can't be reached: port {number}/{protocol} is closed on all machines. An admin's `shoal status` says why"
                 )
             })
         })

@@ -22,8 +22,6 @@ use crate::{
 
 /// The maximum number of ports that are listed for one service.
 const PORTS_MAX: usize = 12;
-/// The machines open a port when its task runs, and report within this time if they can't.
-const OPENING_TIME: Duration = Duration::from_millis(500);
 
 /// A volume or folder of a service.
 pub(super) struct Data<'a> {
@@ -271,19 +269,11 @@ fn outlook(service: &Deployed, all: &[Deployed]) -> Option<(Duration, Option<Dur
     copies.map(|copies| (copies.every, copies.restore_after))
 }
 
-async fn fetch(session: &mut Session, project: &str) -> Result<(Vec<Deployed>, Cluster), CliError> {
-    let services = Deployed::named(session, project, &[]).await?;
-    if services
-        .iter()
-        .any(|one| !one.object.endpoint.ports.is_empty())
-    {
-        tokio::time::sleep(OPENING_TIME).await;
-    }
-    Ok((services, Cluster::fetch(&session.client).await?))
-}
-
 pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), CliError> {
-    let (services, cluster) = fetch(session, project).await?;
+    let (services, cluster) = (
+        Deployed::named(session, project, &[]).await?,
+        Cluster::fetch(&session.client).await?,
+    );
     let (data, mut answers) = (data(&services, &cluster), Vec::new());
     let zone = cluster.node(&cluster.me).map_or("", crate::zone::of);
     let floating = session
@@ -297,9 +287,6 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
     let mut waiting = BTreeMap::<_, BTreeSet<&str>>::new();
     for service in &services {
         answers.extend(entrances(session, service, &cluster, &floating).await?);
-        for line in crate::closed_ports::closed_ports(&service.object, &cluster.nodes) {
-            session.out.note(&format!("warning: {}", harmless(&line)))?;
-        }
         for task in service
             .tasks(&session.client)
             .await?

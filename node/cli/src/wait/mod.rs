@@ -89,6 +89,7 @@ async fn watch(session: &mut Session, wait: &Wait, goal: Goal) -> Result<(), Cli
                     .iter()
                     .try_for_each(|line| session.out.note(line))?;
                 let services = snapshot::services(&session.client, &wait.services).await?;
+                closed_ports::wait_for_reports(&services, since.elapsed()).await;
                 closed_ports::print(session, &services).await?;
                 return unanswered_sites::print(session, &services).await;
             }

@@ -64,7 +64,7 @@ impl Engine {
     }
 
     /// Whether the engine would mount something else for this path, as Snap's Docker does outside of a few folders.
-    pub(super) async fn sees_otherwise(&self, path: &Path) -> bool {
+    pub(super) async fn has_another_folder_at(&self, path: &Path) -> bool {
         let comparing = async {
             let connection = tokio::net::UnixStream::connect(&self.socket).await.ok()?;
             let process = PathBuf::from(format!("/proc/{}", connection.peer_cred().ok()?.pid()?));

@@ -23,19 +23,28 @@ pub(super) struct Attempt<'a> {
     pub(super) credentials: Option<Credentials>,
 }
 
+/// An image, and a digest of the credentials. So one tenant's failures don't hold up another.
+type Key = (String, Option<[u8; 32]>);
+
+impl Attempt<'_> {
+    fn key(&self) -> Key {
+        let digest = |one: &Credentials| blake3::hash(one.json().as_bytes()).into();
+        (self.image.to_owned(), self.credentials.as_ref().map(digest))
+    }
+}
+
 struct Failed {
     reason: String,
     pause: Duration,
     at: Instant,
     templates: BTreeSet<Option<u64>>,
-    credentials: Vec<Option<Credentials>>,
 }
 
 #[derive(Default)]
-pub(super) struct FailedPulls(Mutex<BTreeMap<String, Failed>>);
+pub(super) struct FailedPulls(Mutex<BTreeMap<Key, Failed>>);
 
 impl FailedPulls {
-    fn held(&self) -> MutexGuard<'_, BTreeMap<String, Failed>> {
+    fn held(&self) -> MutexGuard<'_, BTreeMap<Key, Failed>> {
         let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         held.retain(|_, failed| failed.at.elapsed() < 2 * PAUSE_MAX);
         held
@@ -44,12 +53,11 @@ impl FailedPulls {
     /// Why not to pull now.
     pub(super) fn objection(&self, attempt: &Attempt<'_>) -> Option<String> {
         let held = self.held();
-        let failed = held.get(attempt.image)?;
-        let is_repeated = failed.templates.contains(&attempt.template)
-            && failed.credentials.contains(&attempt.credentials);
+        let failed = held.get(&attempt.key())?;
+        let is_repeated = failed.templates.contains(&attempt.template);
         (is_repeated && failed.at.elapsed() < failed.pause).then(|| {
             format!(
-                "{}. Pulls pause for {} s, or until `shoal service update --force`",
+                "{}. Pulls are now {} s apart. To try at once: shoal service update --force",
                 failed.reason.trim_end_matches('.'),
                 failed.pause.as_secs()
             )
@@ -58,27 +66,21 @@ impl FailedPulls {
 
     pub(super) fn add(&self, attempt: Attempt<'_>, reason: &str) {
         let mut held = self.held();
-        let failed = held
-            .entry(attempt.image.to_owned())
-            .or_insert_with(|| Failed {
-                reason: String::new(),
-                pause: Duration::ZERO,
-                at: Instant::now(),
-                templates: BTreeSet::new(),
-                credentials: Vec::new(),
-            });
+        let failed = held.entry(attempt.key()).or_insert_with(|| Failed {
+            reason: String::new(),
+            pause: Duration::ZERO,
+            at: Instant::now(),
+            templates: BTreeSet::new(),
+        });
         if failed.at.elapsed() >= failed.pause {
             failed.pause = (failed.pause * FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
         }
         (failed.reason, failed.at) = (reason.to_owned(), Instant::now());
         failed.templates.insert(attempt.template);
-        if !failed.credentials.contains(&attempt.credentials) {
-            failed.credentials.push(attempt.credentials);
-        }
     }
 
     pub(super) fn forget(&self, image: &str) {
-        self.held().remove(image);
+        self.held().retain(|(known, _), _| known != image);
     }
 }
 

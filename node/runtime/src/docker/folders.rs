@@ -107,7 +107,7 @@ impl Watcher {
             let found =
                 tokio::task::spawn_blocking(move || locate(&Anchor(&data), &wanted, is_own)).await;
             let root = found.map_err(io::Error::from).flatten().map_err(failure)?;
-            if self.shared.engine.sees_otherwise(&root).await {
+            if self.shared.engine.has_another_folder_at(&root).await {
                 return Err(failure(io::Error::other(
                     "the container engine sees another folder there. With Snap's Docker, move the app below /home, or install Docker with apt",
                 )));

@@ -19,6 +19,7 @@ fn rules_are_restored_and_what_is_in_the_way_is_named() {
     ports_behind_a_firewall(lab, &server);
     tunnel_behind_a_firewall(lab, &client, &server);
     udp_beside_vpns(lab);
+    port_on_a_floating_address(lab);
     port_of_resolved(lab);
     names_during_a_restart(lab, &client);
     assert!(
@@ -77,13 +78,31 @@ fn tunnel_behind_a_firewall(lab: &Lab, client: &Container<'_>, server: &Containe
         2,
         "nft 'table inet admin { chain forward { type filter hook forward priority 0; policy drop; }; }'",
     );
-    status_says(
+    status_says(lab, "ALARM: real-server is cut off on m2: its firewall");
+    sh(
         lab,
-        "ALARM: real-server can't be reached on m2: its firewall",
+        2,
+        "nft 'delete table inet admin; table inet admin { chain input { type filter hook input priority 0; iifname \"sh*\" drop; }; }'",
     );
-    sh(lab, 2, "nft delete table inet admin");
+    let ask = format!(
+        "DOCKER_HOST=$ENGINE docker exec {} busybox timeout 1 busybox nslookup real-client; shoal status || true",
+        server.name
+    );
+    soon_says(lab, 2, &ask, "drops the DNS questions");
+    sh(
+        lab,
+        2,
+        "shoal status | sed -n 's/^warning.*for input:/insert rule inet admin input/p' | nft -f -",
+    );
+    server.resolve("a", "real-client");
+    sh(
+        lab,
+        2,
+        "nft delete table inet admin; ip link delete $(ls /sys/class/net | grep sht)",
+    );
     until_no_firewall_is_named(lab);
     let listener = server.listen(8);
+    client.reach(server.addresses[0], &listener);
     sh(
         lab,
         2,
@@ -135,6 +154,24 @@ fn udp_beside_vpns(lab: &Lab) {
             exchange().map_err(|error| error.to_string())
         });
     }
+}
+
+fn port_on_a_floating_address(lab: &Lab) {
+    let address = format!("{}99", lab.address(1));
+    let file = format!(
+        "services: {{dns: {{image: IMAGE, stop_signal: SIGKILL, ports: [{address}:54:53/udp]}}}}"
+    );
+    sh(
+        lab,
+        1,
+        &format!(
+            "shoal address add {address}; mkdir /srv/one; cd /srv/one; echo '{file}' >compose.yaml; shoal compose up -d"
+        ),
+    );
+    let holder = lab.holder(&address, &[1, 2]);
+    sh(lab, holder, "iptables -A INPUT -p udp --dport 54 -j DROP");
+    lab.holder(&address, &[3 - holder]);
+    status_says(lab, &format!("port 54/udp is closed on m{holder}"));
 }
 
 fn port_of_resolved(lab: &Lab) {
