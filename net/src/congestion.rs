@@ -21,6 +21,8 @@ use quinn_proto::RttEstimator;
 const LOSS_TOLERATED: f64 = 0.06;
 /// The share is that of about this many recent bytes, or of a round trip if that has more.
 const LOSS_MEMORY: f64 = 256_000.0;
+/// With such a share of losses and no queue, the link itself loses packets.
+const NOISE: std::ops::Range<f64> = 0.002..0.04;
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) struct Factory;
@@ -42,6 +44,11 @@ struct Congestion {
     has_queue: bool,
     /// The bytes that were under way at the last acknowledgement.
     in_flight: u64,
+    /// What the window has beside Cubic's. On a noisy link, some losses meet a short queue by chance, and Cubic alone would need
+    /// many seconds to recover from each.
+    regained: u64,
+    /// When the window last shrank.
+    slowed_at: Option<Instant>,
     mtu: u16,
 }
 
@@ -67,6 +74,8 @@ impl Congestion {
             base: Duration::MAX,
             has_queue: false,
             in_flight: 0,
+            regained: 0,
+            slowed_at: None,
             mtu,
         }
     }
@@ -80,9 +89,18 @@ impl Congestion {
             // So few packets make no queue: the path has become longer.
             (self.base, self.cubic) = (round_trip, cubic(now, self.mtu));
         } else {
-            self.cubic.on_congestion_event(now, sent, false, 0);
+            self.slow_down(now, sent, false);
         }
         true
+    }
+
+    /// Shrinks the window, at most once in a round trip.
+    fn slow_down(&mut self, now: Instant, sent: Instant, is_persistent: bool) {
+        self.cubic.on_congestion_event(now, sent, is_persistent, 0);
+        if is_persistent || self.slowed_at.is_none_or(|last| sent > last) {
+            self.regained = if is_persistent { 0 } else { self.regained / 2 };
+            self.slowed_at = Some(now);
+        }
     }
 
     fn record(&mut self, bytes: u64, are_lost: bool) {
@@ -107,6 +125,9 @@ impl Controller for Congestion {
         self.record(bytes, false);
         self.base = self.base.min(rtt.get());
         self.has_queue = rtt.get() > self.base + self.base / 4;
+        if !app_limited && !self.has_queue && NOISE.contains(&self.loss) {
+            self.regained += bytes / 4;
+        }
         if !self.is_tunnel() || app_limited || !self.drain_queue(now, sent, rtt.get()) {
             self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
         }
@@ -124,8 +145,7 @@ impl Controller for Congestion {
             || lost == 0
             || self.loss > LOSS_TOLERATED
         {
-            self.cubic
-                .on_congestion_event(now, sent, is_persistent, lost);
+            self.slow_down(now, sent, is_persistent);
         }
     }
 
@@ -135,7 +155,7 @@ impl Controller for Congestion {
     }
 
     fn window(&self) -> u64 {
-        self.cubic.window()
+        self.cubic.window() + self.regained
     }
 
     fn initial_window(&self) -> u64 {

@@ -6,6 +6,7 @@
 
 mod accept;
 mod admitter;
+mod batches;
 mod bind;
 mod call;
 mod copies;

@@ -14,6 +14,8 @@ use std::{
 use quinn::{AsyncTimer, AsyncUdpSocket, TokioRuntime};
 use tokio::time::{Sleep, sleep_until};
 
+use super::batches::{self, BatchingSocket};
+
 /// The maximum number of polls of a QUIC task before the other Tokio tasks get a turn.
 const POLLS_IN_A_ROW: usize = 2;
 /// A busy connection postpones its timer with each packet, by less than this.
@@ -31,11 +33,18 @@ impl quinn::Runtime for Runtime {
     }
 
     fn spawn(&self, task: Task) {
-        tokio::spawn(poll_again_if_woken(task));
+        let mut task = Box::pin(poll_again_if_woken(task));
+        tokio::spawn(poll_fn(move |context| {
+            let polled = task.as_mut().poll(context);
+            batches::flush();
+            polled
+        }));
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        TokioRuntime.wrap_udp_socket(socket)
+        Ok(Arc::new(BatchingSocket(
+            TokioRuntime.wrap_udp_socket(socket)?,
+        )))
     }
 
     fn now(&self) -> Instant {

@@ -134,23 +134,48 @@ pub(crate) fn compare(seconds: u64) {
     );
     let [service, published] =
         [service, lab.address(1)].map(|text| text.parse().expect("an address"));
-    let ways = [
+    let mut ways = [
         swarm[0].way_to("Swarm's VXLAN, unencrypted", swarm[1].address, OWN),
         client.way_to("Shoal's tunnel", server.address, OWN),
         client.way_to("Shoal's proxy, published port", published, PUBLISHED),
         wireguard[0].way_to("wireguard-go", wireguard[1].address, OWN),
     ];
-    table("two machines", &ways, seconds);
-    table(
-        "one machine",
-        &[
+    let is_wanted = |number| crate::option("--table").is_none_or(|only| only == number);
+    if is_wanted(1) {
+        restart_agents(&lab, &[("SHOAL_NO_AES", "1")], &mut ways[1..3]);
+        table("with ChaCha20", &ways[..3], seconds);
+    }
+    restart_agents(&lab, &[], &mut ways[1..3]);
+    if is_wanted(2) {
+        table("two machines", &ways, seconds);
+    }
+    if is_wanted(3) {
+        let local = [
             neighbour.way_to("the bare bridge", server.address, OWN),
             neighbour.way_to("by the service's name", service, OWN),
-        ],
-        seconds,
-    );
-    crate::slow_link::insert(&lab);
-    table("100 ms, 2 % loss", &ways, seconds);
+        ];
+        table("one machine", &local, seconds);
+    }
+    if is_wanted(4) {
+        crate::slow_link::insert(&lab);
+        table("100 ms, 2 % loss", &ways, seconds);
+    }
+}
+
+/// Restarts the agents with these variables. Their processor time counts for these ways.
+fn restart_agents(lab: &Lab, variables: &[(&str, &str)], ways: &mut [Way]) {
+    let agents = [1, 2].map(|machine| {
+        let restarted = lab
+            .background(&["agent", &machine.to_string()])
+            .envs(variables.iter().copied())
+            .status();
+        assert!(restarted.is_ok_and(|status| status.success()));
+        let pid = std::fs::read_to_string(lab.agent_folder(machine).with_file_name("agent.pid"));
+        pid.expect("a file").trim().parse().expect("a process")
+    });
+    for way in ways {
+        way.workers = agents.to_vec();
+    }
 }
 
 pub(crate) fn sh(lab: &Lab, machine: usize, script: &str) -> String {
@@ -175,7 +200,13 @@ sh(lab, own, &script); lab.engine(own, &["run", "-d", "--name", "plain", "--netw
 fn table(title: &str, ways: &[Way], seconds: u64) {
     let measure = |way: &Way| {
         let all = way.measure(seconds);
-        [all.one * 1e3, all.many * 1e3, all.connections, all.requests]
+        [
+            all.one * 1e3,
+            all.many * 1e3,
+            all.connections,
+            all.requests,
+            all.cost,
+        ]
     };
     let rounds = Vec::from_iter(
         (0..crate::option("--rounds").unwrap_or(3))
@@ -187,7 +218,7 @@ fn table(title: &str, ways: &[Way], seconds: u64) {
         all[all.len() / 2]
     };
     println!(
-        "\n| {title} | Mbit/s, 1 connection | {MANY} connections | new connections/s | requests/s |\n|---|---|---|---|---|"
+        "\n| {title} | Mbit/s, 1 connection | {MANY} connections | new connections/s | requests/s | the agents' processor seconds per Gbit |\n|---|---|---|---|---|---|"
     );
     for (at, way) in ways.iter().enumerate() {
         let cells = [0, 1, 2, 3].map(|column| {
@@ -197,6 +228,11 @@ fn table(title: &str, ways: &[Way], seconds: u64) {
                 median(at, column) / median(0, column)
             )
         });
-        println!("| {} | {} |", way.name, cells.join(" | "));
+        let cost = if way.workers.is_empty() {
+            String::new()
+        } else {
+            format!("{:.2}", median(at, 4))
+        };
+        println!("| {} | {} | {cost} |", way.name, cells.join(" | "));
     }
 }

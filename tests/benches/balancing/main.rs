@@ -1,7 +1,7 @@
 //! Compares the cost of connections to a task: directly, through HAProxy, through nginx, through a published port on
 //! the task's own node, and through a published port on another node.
 //!
-//!     cargo build --release && cargo bench -p shoal-tests --bench balancing -- [--containers [--rounds N] | --idle N] [--seconds N]
+//!     cargo build --release && cargo bench -p shoal-tests --bench balancing -- [--containers [--rounds N] [--table 1..4] | --idle N] [--seconds N]
 //!
 //! With `--containers`, it compares ways between containers on two machines instead: see `containers.rs`. For
 //! `--idle`, see `idle.rs`.
