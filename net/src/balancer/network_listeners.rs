@@ -112,7 +112,9 @@ pub(super) async fn keep(
             () = listeners.access.forwarder.stop.cancelled() => false,
             () = sleep_until(listeners.next()) => true,
             () = audit.changes.suspected() => {
+                let began = Instant::now();
                 audit.check(&mut listeners).await;
+                audit.changes.rest_after(began.elapsed());
                 true
             }
             changed = listeners.networks.changed() => changed.is_ok(),

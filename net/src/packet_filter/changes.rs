@@ -24,6 +24,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Some effects of a change show only later. So further checks follow, with growing pauses up to this one.
 const CHECK_EVERY: Duration = Duration::from_secs(120);
 
+/// After a check, a slow or busy machine gets this many times as long for other work, up to a limit.
+const REST_FACTOR: u32 = 20;
+const REST_MAX: Duration = Duration::from_secs(8);
+
 /// `None`: this process may not listen.
 type Reports = Option<AsyncFd<OwnedFd>>;
 
@@ -31,6 +35,7 @@ pub(crate) struct Changes {
     firewall: Reports,
     routing: Reports,
     pause: Duration,
+    rest_until: Instant,
     due: Instant,
 }
 
@@ -57,6 +62,7 @@ impl Changes {
             firewall: subscribe(SockProtocol::NetlinkNetFilter, NFTABLES).ok(),
             routing: subscribe(SockProtocol::NetlinkRoute, ROUTING).ok(),
             pause: CHECK_EVERY,
+            rest_until: Instant::now(),
             due: Instant::now() + CHECK_EVERY,
         }
     }
@@ -65,7 +71,7 @@ impl Changes {
     pub(crate) async fn suspected(&mut self) {
         loop {
             tokio::select! {
-                () = sleep_until(self.due) => break,
+                () = sleep_until(self.due.max(self.rest_until)) => break,
                 Some(_) = next(&self.firewall) => {}
                 Some(_) = next(&self.routing) => {}
             }
@@ -73,6 +79,10 @@ impl Changes {
         }
         self.pause = CHECK_EVERY.min(self.pause * 4);
         self.due = Instant::now() + self.pause;
+    }
+
+    pub(crate) fn rest_after(&mut self, check: Duration) {
+        self.rest_until = Instant::now() + REST_MAX.min(check * REST_FACTOR);
     }
 
     pub(crate) fn check_soon(&mut self) {
