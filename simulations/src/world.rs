@@ -130,6 +130,7 @@ impl World {
     /// A world of machines that are off.
     #[must_use]
     pub fn new(machines: usize, profile: Profile, seed: u64) -> Self {
+        shoal_membership::identity::remember_own_signatures();
         let machines: Vec<Machine> = (0..machines)
             .map(|index| Machine::new(index, seed))
             .collect();

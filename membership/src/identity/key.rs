@@ -5,7 +5,7 @@ use std::fmt;
 use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
-use super::NodeId;
+use super::{NodeId, own_signatures};
 
 /// DER in front of a 32-byte Ed25519 seed: PKCS #8 version 1 (RFC 8410, section 7).
 const PKCS8_PREFIX: [u8; 16] = [
@@ -93,6 +93,9 @@ impl PublicKey {
     /// # Errors
     /// If the signature does not match, or if the key is not valid.
     pub fn verify(&self, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
+        if own_signatures::contains(&self.0, &signature.0, message) {
+            return Ok(());
+        }
         VerifyingKey::from_bytes(&self.0)
             .and_then(|key| {
                 key.verify_strict(message, &ed25519_dalek::Signature::from_bytes(&signature.0))
@@ -151,7 +154,9 @@ impl SecretKey {
     /// Signs these bytes.
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> Signature {
-        Signature(self.0.sign(message).to_bytes())
+        let signature = self.0.sign(message).to_bytes();
+        own_signatures::note(&self.public().0, &signature, message);
+        Signature(signature)
     }
 }
 
