@@ -25,6 +25,8 @@ macro_rules! exemptions {
 exemptions! {
     /// No living manager can open a secret of the service.
     SecretLost = "secret-lost",
+    /// The last node has lost its store. It keeps the tasks of services that it no longer knows.
+    ServiceLost = "service-lost",
     /// A hostile member runs the slot, or has lied about the matter.
     Hostile = "hostile-member",
     /// No manager is left to start new voters, or to record the end of an update.

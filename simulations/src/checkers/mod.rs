@@ -133,7 +133,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(invariants::Invariants),
         Box::new(lives::Lives::default()),
         Box::new(placement::SamePlan),
-        Box::new(once::Once),
+        Box::new(once::Once::default()),
         Box::new(jobs::Jobs),
         Box::new(own_secrets::OwnSecrets::default()),
         Box::new(secrets::Secrets),

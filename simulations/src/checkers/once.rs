@@ -9,19 +9,22 @@ use shoal_scheduler::{
     payload::VolumeMove,
     peer::Peer,
     placement::Input,
-    registry::kind,
+    registry::{Key, kind},
     spec::Availability,
     task::{ServiceId, Slot},
 };
 
 use super::{
-    Checker,
+    Checker, Happening,
     demand::{has_unrelated_data, is_shunned, lacks_founder},
 };
 use crate::{Machine, World, audit::Exemption};
 
-#[derive(Debug)]
-pub(super) struct Once;
+#[derive(Debug, Default)]
+pub(super) struct Once {
+    /// Machines that have lost entries.
+    forgetful: BTreeSet<usize>,
+}
 
 impl Checker for Once {
     fn name(&self) -> &'static str {
@@ -32,6 +35,12 @@ impl Checker for Once {
         true
     }
 
+    fn heard(&mut self, _: &World, happening: &Happening) {
+        if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
+            self.forgetful.insert(*machine);
+        }
+    }
+
     fn at_rest(&self, world: &World) -> Result<(), String> {
         let zones = world.running_by_zone();
         if zones.is_empty() {
@@ -39,13 +48,30 @@ impl Checker for Once {
         }
         zones
             .iter()
-            .try_for_each(|zone| Self::compare(world, &world.machines[zone[0]]))
+            .try_for_each(|zone| self.compare(world, &world.machines[zone[0]]))
     }
 }
 
 impl Once {
+    /// Whether the only node runs a service of which it has lost all entries.
+    fn is_lost(&self, world: &World, peer: &Peer, service: ServiceId) -> bool {
+        let [only] = world.running()[..] else {
+            return false;
+        };
+        let mut tasks = world.machines[only]
+            .tasks
+            .values()
+            .filter(|task| task.report.service == service);
+        self.forgetful.contains(&only)
+            && tasks.any(|task| {
+                peer.registry()
+                    .entry(&Key::of(kind::SERVICE, &task.spec.name))
+                    .is_none()
+            })
+    }
+
     /// Compares the tasks with the plan of this machine.
-    fn compare(world: &World, own: &Machine) -> Result<(), String> {
+    fn compare(&self, world: &World, own: &Machine) -> Result<(), String> {
         let Some(peer) = &own.peer else { return Ok(()) };
         let (input, plan) = peer.placement();
         let mut copies: BTreeMap<(ServiceId, Slot), usize> = plan
@@ -121,6 +147,7 @@ impl Once {
                 runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
             ) || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
                 || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
+                || audit.exempts(Exemption::ServiceLost, self.is_lost(world, peer, slot.0))
         };
         let wrong = copies.iter().find_map(|(slot, runs)| {
             let should = usize::from(plan.owner(slot.0, slot.1).is_some());
