@@ -13,7 +13,7 @@ use crate::{World, audit::Exemption};
 #[derive(Clone, Copy, Debug, Default)]
 struct Life {
     number: u64,
-    /// The highest incarnation of this run and of all before it.
+    /// The highest incarnation of this run.
     highest: u64,
     /// How many writes the disk had accepted and refused when this run began.
     writes: u64,
@@ -49,6 +49,8 @@ impl Checker for Incarnations {
             return Ok(());
         }
         last.number = now.life;
+        // What an excused run has forgotten, later runs can't know either.
+        last.highest = incarnation;
         (last.writes, last.refused) = (now.disk.writes, now.disk.refused);
         // If the disk accepted no write or refused one, the agent may not remember its incarnation.
         let could_persist = now.disk.writes > before.writes && now.disk.refused == before.refused;
