@@ -31,6 +31,8 @@ exemptions! {
     Hostile = "hostile-member",
     /// No manager is left to start new voters, or to record the end of an update.
     NoManager = "no-manager-left",
+    /// No manager is left to decide between the orders that workers have signed before their demotions. The run ends there.
+    WorkersDisagree = "workers-disagree",
     /// The drill has hit at least half of the machines that may vote.
     NoMajority = "no-majority",
     /// A paused node keeps a task.

@@ -6,10 +6,19 @@
 use shoal_membership::NodeId;
 use shoal_scheduler::{registry::Trust, spec::NodeSpec};
 
-use super::{Run, roles::change_role};
-use crate::World;
+use super::{Run, Violation, roles::change_role};
+use crate::{World, audit::Exemption};
 
 impl Run<'_> {
+    /// Whether the registries differ, and only workers are left. They refuse each other's orders, so a person needs a new cluster.
+    pub(super) fn lacks_arbiter(&self, violation: &Violation) -> bool {
+        let (world, running) = (&self.world, self.world.running());
+        let is_stuck = violation.rule == "nodes agree on members and registry"
+            && world.all_see(&running, &running)
+            && !running.iter().any(|one| world.accepts_orders(*one));
+        world.audit.exempts(Exemption::WorkersDisagree, is_stuck)
+    }
+
     /// Promotes a node if two managers disagree about each other, and all others are demoted.
     pub(super) fn promote_third_manager(&mut self) {
         let Some((by, third)) = undecided(&self.world) else {

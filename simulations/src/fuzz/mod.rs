@@ -394,7 +394,10 @@ impl<'a> Run<'a> {
         self.inform_checkers(&Happening::Quiet);
         self.tended_at = self.world.now();
         self.endure()?;
-        self.rest()?;
+        match self.rest() {
+            Err(violation) if self.lacks_arbiter(&violation) => return Ok(()),
+            result => result?,
+        }
         self.calm(REST_LASTS)?;
         self.rest()?;
         // From now on, tasks move only because of this order.
