@@ -91,11 +91,16 @@ fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
         });
         has_unrelated_data(world, host, spec) || (has_leftover && !host.peer.iter().any(has_home))
     };
+    // No data moves to a worker, except inside its zone.
+    let may_get_data = |host: &&usize| {
+        spec.is_per_zone()
+            || world.accepts_orders(**host)
+            || !world.machines[**host].peer.iter().any(has_home)
+    };
+    let mut heirs = short.hosts.iter().filter(may_get_data).peekable();
     has_lost_machine
-        && short
-            .hosts
-            .iter()
-            .all(|host| has_old_data(&world.machines[*host]))
+        && heirs.peek().is_some()
+        && heirs.all(|host| has_old_data(&world.machines[*host]))
 }
 
 /// Whether the service's data is on no host, and may not go to one by itself.
