@@ -80,13 +80,20 @@ impl Detours {
                     .is_none_or(|since| now < since + PATIENCE)
             })
         };
+        // Two zones behind NAT meet only at a hub.
+        let is_gateway =
+            |node: &NodeId| nodes.presence.is_distant(&voter) && nodes.uplinks.hubs.contains(node);
         let likely = last
             .into_iter()
             .chain(nodes.relays.best)
+            .chain(nodes.uplinks.hubs.iter().copied().filter(is_gateway))
             .chain(self.routes.keys().chain(catalog.admitters()).copied());
         let mut seen = BTreeSet::from([voter]);
         let all = Vec::from_iter(likely.chain(nodes.living_here.iter()).filter(|node| {
-            seen.insert(*node) && is_able(node) && nodes.is_near(node) && answers(node)
+            seen.insert(*node)
+                && is_able(node)
+                && (nodes.is_near(node) || is_gateway(node))
+                && answers(node)
         }));
         let first = (attempts * TRIED_AT_ONCE)
             .checked_rem(all.len())
