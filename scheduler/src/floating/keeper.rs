@@ -15,9 +15,12 @@ const TURN: Duration = Duration::from_millis(500);
 /// The time between two announcements while there may be a rival, and for [`CALM`] after a change.
 const EAGER: Duration = Duration::from_secs(1);
 /// The time between two announcements otherwise.
+const ANNOUNCE_EVERY: Duration = Duration::from_secs(2);
+/// The LAN has settled this long after a change.
 const CALM: Duration = Duration::from_secs(10);
 /// After this time without an announcement, a node probes even if another one claims the address.
-const SILENCE_MAX: Duration = Duration::from_secs(35);
+/// As in VRRP, three announcements may get lost. With the profile `edge`, SWIM can take longer than this.
+const SILENCE_MAX: Duration = Duration::from_secs(7);
 /// The same while a node is missing, because the holder is eager then.
 const EAGER_SILENCE_MAX: Duration = Duration::from_secs(4);
 /// How long a node that stops waits for its successor.
@@ -268,7 +271,7 @@ impl Holding {
         let pause = match self.conflict {
             Some(_) => STEP,
             None if now < self.eager_until => EAGER,
-            None => CALM,
+            None => ANNOUNCE_EVERY,
         };
         if self.announced_at.is_none_or(|at| now >= at + pause) {
             actions.extend(self.conflict.map(|_| Action::Probe));
