@@ -79,7 +79,12 @@ pub(super) fn wishes(
 fn ordered(desired: &Desired, slot: &SlotKey) -> Option<Wish> {
     let order = moving::order_of(desired, slot)?;
     let to: NodeId = order.to.parse().ok()?;
-    let is_valid = order.id != 0 && to != desired.me() && desired.catalog.member(&to).is_some();
+    // The node that took the order may have known other zones.
+    let leaves_zone = desired.catalog.per_zone().contains(&slot.0) && desired.is_distant(&to);
+    let is_valid = order.id != 0
+        && !leaves_zone
+        && to != desired.me()
+        && desired.catalog.member(&to).is_some();
     Some(Wish {
         slot: *slot,
         group: Group::of(desired, slot).ok().filter(|_| is_valid)?,
