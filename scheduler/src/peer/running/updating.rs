@@ -21,7 +21,7 @@ use crate::{
         },
     },
     placement::{self, Weight},
-    reconcile::{LocalTask, SlotKey},
+    reconcile::{LocalTask, Outcome, SlotKey},
     spec::{Availability, DataPolicy, FailureAction},
     task::{ServiceId, Slot, TaskId, TaskReport, TaskState},
     update::{Finding, Progress, Rollout, SlotSeen, Stage},
@@ -250,7 +250,9 @@ fn tasks_of(known: &Knowledge, services: &BTreeSet<ServiceId>) -> BTreeMap<Servi
         if report.update == service.update && report.template == service.template {
             seen.is_touched = true;
             seen.has_started |= has_started(report);
-            if has_failed(report, service.update_config().monitor()) {
+            if has_failed(report, service.update_config().monitor())
+                && (holds || !tries_again(service))
+            {
                 seen.failed = Some(seen.failed.map_or(report.id, |id| id.min(report.id)));
             }
         }
@@ -269,6 +271,15 @@ fn tasks_of(known: &Knowledge, services: &BTreeSet<ServiceId>) -> BTreeMap<Servi
         }
     }
     all
+}
+
+/// Whether an update goes on after a failure, and the slot always gets another task. If the failed task's node has died, the slot
+/// must then wait for its turn again, because another node may still run its old task.
+fn tries_again(service: &Service) -> bool {
+    let policy = service.spec.restart_policy();
+    service.update_config().failure_action == FailureAction::Continue
+        && Outcome::Failed.is_followed(policy.condition)
+        && policy.max_attempts.unwrap_or(0) == 0
 }
 
 /// Whether this node is the first living manager in the order for this service. The order differs by service.
