@@ -71,6 +71,7 @@ impl Running {
         if !report.state.is_terminal() {
             self.note_singleton(id, slot.1, &spec, true);
         }
+        self.adopted_runs.extend(spec.mode.is_job().then_some(id));
         self.specs.insert(report.id, spec);
         known.tasks.own.insert(LocalTask {
             report,

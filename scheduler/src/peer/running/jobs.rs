@@ -103,6 +103,15 @@ impl Running {
         self.write_runs(desired, out);
     }
 
+    /// Records the runs that had ended before this node, with a lost or old store, has learned of their jobs.
+    pub(super) fn note_adopted_runs(&mut self, known: &Knowledge, out: &mut Outbox) {
+        if known.life.has_synced {
+            for id in std::mem::take(&mut self.adopted_runs) {
+                self.note_run(known, out, id);
+            }
+        }
+    }
+
     /// Writes the finished runs to the registry. Forgets the runs of jobs that were removed or requested again.
     pub(super) fn write_runs(&mut self, desired: &Desired, out: &mut Outbox) {
         let services = desired.catalog.services();

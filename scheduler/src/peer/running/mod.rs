@@ -91,6 +91,8 @@ pub(crate) struct Running {
     pub(super) copying: Copying,
     /// Job runs that this node has finished, by service and the write that asked for the run.
     runs: BTreeMap<(ServiceId, u64), JobRecord>,
+    /// Adopted tasks of jobs, the oldest first. Until its first sync, this node may not know their jobs.
+    adopted_runs: Vec<TaskId>,
     /// The services that wait for others, and that this node has seen run since it started, each with its newest template.
     have_run: BTreeMap<ServiceId, u64>,
     /// Tasks that wait for something they need, and since when (monotonic).
@@ -121,6 +123,7 @@ impl Running {
             moves: Moves::default(),
             copying: Copying::default(),
             runs: BTreeMap::new(),
+            adopted_runs: Vec::new(),
             have_run: BTreeMap::new(),
             waiting: BTreeMap::new(),
             based_on: None,
@@ -147,6 +150,7 @@ impl Running {
         self.record_adopted_homes(known, out);
         self.claim_homes(known, out);
         homes::record_homes_of_demoted(known, out);
+        self.note_adopted_runs(known, out);
         self.write_runs(&known.desired, out);
         self.updating.look_at_updates(known, out);
         self.note_services_that_run(known);
