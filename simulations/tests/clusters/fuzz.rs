@@ -195,3 +195,32 @@ fn a_resignation_goes_with_its_demotion() {
 fn voters_outside_of_the_centre_reach_each_other() {
     assert_eq!(fuzz::run(40_773).violation, None);
 }
+
+/// The only voter is in one shop, and the only node for a singleton in another.
+#[test]
+fn a_lease_passes_through_the_hub_between_two_shops() {
+    assert_eq!(fuzz::run(60_136).violation, None);
+}
+
+/// On slow links, SWIM suspects no node for ten seconds.
+#[test]
+fn a_floating_address_is_taken_before_any_node_is_suspected() {
+    assert_eq!(fuzz::run(60_622).violation, None);
+}
+
+/// A node with an old disk orders a shop's data into another shop. Then the data's node is drained.
+#[test]
+fn an_order_to_leave_the_zone_blocks_no_drain() {
+    assert_eq!(fuzz::run(61_465).violation, None);
+}
+
+#[test]
+fn a_run_counts_that_ended_while_its_node_lost_its_store() {
+    assert_eq!(fuzz::run(61_477).violation, None);
+}
+
+/// Two slots fail once on their new node, which dies before their old tasks have stopped.
+#[test]
+fn failures_on_a_dead_node_do_not_speed_an_update_up() {
+    assert_eq!(fuzz::run(61_528).violation, None);
+}
