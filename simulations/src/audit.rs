@@ -35,6 +35,8 @@ exemptions! {
     WorkersDisagree = "workers-disagree",
     /// The drill has hit at least half of the machines that may vote.
     NoMajority = "no-majority",
+    /// After a long outage, a node has not yet dialled the node with the other task.
+    NotFoundYet = "not-found-yet",
     /// A paused node keeps a task.
     Paused = "kept-by-paused-node",
     /// An update waits for a slot that no node can run.

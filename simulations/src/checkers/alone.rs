@@ -12,10 +12,13 @@ use std::{
 use shoal_scheduler::task::TaskId;
 
 use super::{Checker, Happening};
-use crate::{SimTask, World};
+use crate::{SimTask, World, audit::Exemption};
 
 /// For this long, nodes may still act on what they believed during the last fault.
 const AFTERMATH: Duration = Duration::from_secs(60);
+
+/// With the profile `edge`, the pause between two dials of a missing node can be this much longer.
+const REDIAL_MARGIN: Duration = Duration::from_secs(84);
 
 /// The running tasks of each machine when it was last checked.
 #[derive(Debug, Default)]
@@ -53,7 +56,10 @@ impl Checker for Alone {
             let mut machines = (0..world.machines.len()).filter(|other| {
                 world.machines[machine].shares_slots(&world.machines[*other], &task.spec)
             });
-            if let Some(other) = machines.find(|index| running(world, *index).any(is_second)) {
+            if let Some(other) = machines.find(|index| {
+                running(world, *index).any(is_second)
+                    && !self.is_out_of_sight(world, machine, *index)
+            }) {
                 return Err(format!(
                     "n{} started slot {} of {}, which still runs on n{}",
                     machine + 1,
@@ -64,6 +70,29 @@ impl Checker for Alone {
             }
         }
         Ok(())
+    }
+}
+
+impl Alone {
+    /// Whether a node can't know what another machine runs: it has dropped that one's admission, or has not found it again.
+    fn is_out_of_sight(&self, world: &World, machine: usize, other: usize) -> bool {
+        let Some(peer) = world.machines[machine]
+            .peer
+            .as_ref()
+            .filter(|_| machine != other)
+        else {
+            return false;
+        };
+        let (node, trust) = (world.machines[other].id(), peer.registry().trust());
+        let is_early = self
+            .since
+            .is_some_and(|since| world.now() < since + REDIAL_MARGIN);
+        world.audit.exempts(
+            Exemption::VoidWrite,
+            trust.has_demoted() && trust.key_of(&node).is_none() && !trust.is_revoked(&node),
+        ) || world
+            .audit
+            .exempts(Exemption::NotFoundYet, is_early && !peer.sees_alive(&node))
     }
 }
 
