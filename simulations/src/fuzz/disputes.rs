@@ -43,24 +43,41 @@ impl Run<'_> {
 /// Returns the manager, and a demoted machine that it can promote. `None`: there is no such manager, or it is not the
 /// only one on its side.
 fn undecided(world: &World) -> Option<(usize, usize)> {
-    let believes = |by: &usize, what: fn(&Trust, &NodeId) -> bool, of: &usize| {
-        let (peer, id) = (&world.machines[*by].peer, world.machines[*of].id());
-        peer.as_ref()
-            .is_some_and(|peer| what(peer.registry().trust(), &id))
-    };
     let running = world.running();
     let mut managers = running.iter().filter(|one| world.accepts_orders(**one));
     managers.find_map(|by| {
         let others = running.iter().copied().filter(|one| one != by);
         let (removed, others): (Vec<usize>, Vec<usize>) =
-            others.partition(|one| believes(by, Trust::is_revoked, one));
+            others.partition(|one| believes(world, *by, Trust::is_revoked, *one));
         let is_disputed = removed
             .iter()
-            .any(|one| believes(one, Trust::is_demoted, by));
+            .any(|one| believes(world, *one, Trust::is_demoted, *by));
         let is_alone = others
             .iter()
-            .all(|one| believes(by, Trust::is_demoted, one));
+            .all(|one| believes(world, *by, Trust::is_demoted, *one));
         let third = others.first().filter(|_| is_disputed && is_alone)?;
         Some((*by, *third))
     })
+}
+
+/// Of only two machines, the one that has removed the other although that has demoted it. No third one can decide, so a person
+/// resets it.
+pub(super) fn lone_rebel(world: &World) -> Option<usize> {
+    let [one, other] = world.running()[..] else {
+        return None;
+    };
+    [(one, other), (other, one)]
+        .into_iter()
+        .find(|(rebel, manager)| {
+            believes(world, *rebel, Trust::is_revoked, *manager)
+                && believes(world, *manager, Trust::is_demoted, *rebel)
+        })
+        .map(|(rebel, _)| rebel)
+}
+
+fn believes(world: &World, by: usize, what: fn(&Trust, &NodeId) -> bool, of: usize) -> bool {
+    world.machines[by]
+        .peer
+        .iter()
+        .any(|peer| what(peer.registry().trust(), &world.machines[of].id()))
 }

@@ -1,11 +1,11 @@
 //! What only the owner of a machine can do, once the faults are over.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use shoal_scheduler::order::Order;
 
-use super::{Feature, Run};
-use crate::checkers::Happening;
+use super::{Feature, Run, disputes::lone_rebel};
+use crate::{World, checkers::Happening};
 
 const EVERY: Duration = Duration::from_secs(30);
 
@@ -22,7 +22,7 @@ impl Run<'_> {
             .iter_mut()
             .flat_map(|one| &mut one.peer)
             .for_each(|peer| drop(peer.view()));
-        for machine in self.world.unadmitted() {
+        for machine in outsiders(&self.world) {
             tracing::info!(
                 machine = machine + 1,
                 "a person resets a machine that is no member"
@@ -56,4 +56,27 @@ impl Run<'_> {
             world.order(by, Order::RemoveNode { node, force: true });
         }
     }
+}
+
+/// The machines that must be reset. One that a demoted node has admitted may never hear that this node has dropped the admission.
+fn outsiders(world: &World) -> BTreeSet<usize> {
+    let running = world.running();
+    let is_unknown = |one: &usize| {
+        let id = world.machines[*one].id();
+        let others = running
+            .iter()
+            .filter(|other| *other != one)
+            .flat_map(|other| &world.machines[*other].peer);
+        running.len() > 2
+            && others.map(|peer| peer.registry().trust()).all(|trust| {
+                trust.has_demoted() && trust.key_of(&id).is_none() && !trust.is_revoked(&id)
+            })
+    };
+    running
+        .iter()
+        .copied()
+        .filter(is_unknown)
+        .chain(world.unadmitted())
+        .chain(lone_rebel(world))
+        .collect()
 }
