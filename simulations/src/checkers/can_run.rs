@@ -71,7 +71,7 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
         || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
 }
 
-/// Whether each host has a leftover of the volume from which the present data, if there is any, does not descend. Data that a
+/// Whether each host that may get data has a leftover of the volume from which the present data, if there is any, does not descend. Data that a
 /// restore has replaced is not the present data, even if the machine with the restored data is lost.
 fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
     let (spec, has_lost_machine) = (

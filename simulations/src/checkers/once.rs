@@ -147,7 +147,10 @@ impl Once {
                 runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
             ) || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
                 || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
-                || audit.exempts(Exemption::ServiceLost, self.is_lost(world, peer, slot.0))
+                || audit.exempts(
+                    Exemption::ServiceLost,
+                    runs == 1 && self.is_lost(world, peer, slot.0),
+                )
         };
         let wrong = copies.iter().find_map(|(slot, runs)| {
             let should = usize::from(plan.owner(slot.0, slot.1).is_some());
