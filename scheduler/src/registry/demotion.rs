@@ -243,6 +243,22 @@ impl Registry {
         if changed.iter().any(Key::says_whom_to_trust) {
             self.learn_trust_anew();
         }
+        // The others can't check the writes of a node whose admission they refuse, so they never name these.
+        let strangers = changed
+            .iter()
+            .filter(|key| key.kind == kind::MEMBER)
+            .filter_map(|key| key.name.parse::<NodeId>().ok())
+            .filter(|node| {
+                *node != self.author().node && !self.trust.ever_admitted().contains_key(node)
+            });
+        let orphans = Vec::from_iter(
+            strangers
+                .flat_map(|node| self.resting_on(node))
+                .map(|signed| signed.id()),
+        );
+        if !orphans.is_empty() {
+            changed.extend(self.let_go(&orphans));
+        }
         changed
     }
 }
