@@ -224,3 +224,15 @@ fn a_run_counts_that_ended_while_its_node_lost_its_store() {
 fn failures_on_a_dead_node_do_not_speed_an_update_up() {
     assert_eq!(fuzz::run(61_528).violation, None);
 }
+
+/// The old home returns while the new one is sick, and gets the lease before it hears of the restore.
+#[test]
+fn a_home_that_returns_starts_no_task_on_replaced_data() {
+    assert_eq!(fuzz::run(61_822).violation, None);
+}
+
+/// A hub admits a machine before it hears of its own demotion, and takes that machine's writes.
+#[test]
+fn the_writes_of_a_node_go_with_its_refused_admission() {
+    assert_eq!(fuzz::run(61_794).violation, None);
+}

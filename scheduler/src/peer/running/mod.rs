@@ -9,6 +9,7 @@
 //! It never chooses a node for a slot, and starts nothing before this node has settled.
 
 mod adopting;
+mod catching_up;
 mod changes;
 mod copying;
 mod devices;

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Running, missing::Missing};
+use super::{Running, catching_up::LeaseGap, missing::Missing};
 use crate::{
     lease::{Hold, Voters, length},
     peer::{
@@ -40,6 +40,7 @@ pub(super) struct Singleton {
     is_adopted: bool,
     /// Until when its fence lets it run, as far as this run of the agent has told the fence (since boot).
     until: Option<Duration>,
+    gap: LeaseGap,
     /// How long it may take to stop.
     grace: Duration,
     /// Since when it has been stopping (since boot).
@@ -115,6 +116,7 @@ impl Running {
                 runs_alone: spec.is_singleton(),
                 is_adopted,
                 until: None,
+                gap: LeaseGap::default(),
                 grace: spec.container().stop_grace(),
                 stopping_since: None,
                 is_container: !spec.container().is_process(),
@@ -150,6 +152,7 @@ impl Running {
         };
         singleton.companions = companions;
         let Some(hold) = singleton.hold(&known.leased, known.clock.now.boot) else {
+            singleton.gap.extend_to(known.clock.now.monotonic);
             if let Some(advice) = advice_if_alone(known, id) {
                 return Err(Missing::anywhere(format!("preparing; {advice}")));
             }
@@ -163,6 +166,15 @@ impl Running {
                 false => Missing::anywhere(lack.words.clone()),
             }));
         };
+        if self
+            .specs
+            .get(&id)
+            .is_some_and(|spec| singleton.gap.needs_sync(known, spec))
+        {
+            return Err(Missing::anywhere(
+                "preparing; checks that no other node has restored its data".to_owned(),
+            ));
+        }
         singleton.until = Some(hold.until);
         Ok(Some(hold))
     }
