@@ -278,7 +278,7 @@ fn tasks_of(known: &Knowledge, services: &BTreeSet<ServiceId>) -> BTreeMap<Servi
 fn tries_again(service: &Service) -> bool {
     let policy = service.spec.restart_policy();
     service.update_config().failure_action == FailureAction::Continue
-        && Outcome::Failed.is_followed(policy.condition)
+        && Outcome::Completed.is_followed(policy.condition)
         && policy.max_attempts.unwrap_or(0) == 0
 }
 
