@@ -19,7 +19,7 @@ const ANNOUNCE_EVERY: Duration = Duration::from_secs(2);
 /// The LAN has settled this long after a change.
 const CALM: Duration = Duration::from_secs(10);
 /// After this time without an announcement, a node probes even if another one claims the address.
-/// As in VRRP, three announcements may get lost. With the profile `edge`, SWIM can take longer than this.
+/// As in VRRP, that is three missed announcements. With the profile `edge`, SWIM can take longer than this.
 const SILENCE_MAX: Duration = Duration::from_secs(7);
 /// The same while a node is missing, because the holder is eager then.
 const EAGER_SILENCE_MAX: Duration = Duration::from_secs(4);

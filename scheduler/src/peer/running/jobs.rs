@@ -103,7 +103,7 @@ impl Running {
         self.write_runs(desired, out);
     }
 
-    /// Records the runs that had ended before this node, with a lost or old store, has learned of their jobs.
+    /// Records the runs that had ended before this node, with a lost store, has learned of their jobs.
     pub(super) fn note_adopted_runs(&mut self, known: &Knowledge, out: &mut Outbox) {
         if known.life.has_synced {
             for id in std::mem::take(&mut self.adopted_runs) {
