@@ -3,7 +3,7 @@
 //! The idea is that of LEDBAT (RFC 6817): if the round-trip time rises above its minimum, packets wait in a queue. The
 //! transfer then slows down. It has no limit until that happens, so fast links lose nothing.
 
-use std::time::Duration;
+use std::{num::NonZeroU64, time::Duration};
 
 use tokio::time::Instant;
 
@@ -15,6 +15,8 @@ const STEP_MIN: Duration = Duration::from_millis(100);
 const SHARE_MIN: u64 = 8;
 /// In bytes per second.
 const RATE_MIN: u64 = 8 << 10;
+/// In bytes. Smaller writes would spend most of the rate on the headers of packets.
+const WRITE_MIN: usize = 1 << 10;
 
 /// What QUIC has measured on a connection.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +32,8 @@ pub(crate) struct Measured {
 pub(crate) struct Pace {
     /// `None`: no limit.
     rate: Option<u64>,
+    /// The limit that a user has set.
+    pub(crate) limit: Option<NonZeroU64>,
     highest: u64,
     next_write: Instant,
     /// When the present step began, and the bytes that the connection had sent then.
@@ -42,6 +46,7 @@ impl Pace {
     pub(crate) fn new(now: Instant, link: Measured) -> Self {
         Self {
             rate: None,
+            limit: None,
             highest: 0,
             next_write: now,
             step: (now, link.sent),
@@ -56,15 +61,22 @@ impl Pace {
 
     /// How many bytes the stream may write at once.
     pub(crate) fn write_max(&self) -> usize {
-        self.rate
+        self.allowed()
             .and_then(|rate| usize::try_from(rate / 50).ok())
-            .unwrap_or(usize::MAX)
+            .map_or(usize::MAX, |bytes| bytes.max(WRITE_MIN))
+    }
+
+    fn allowed(&self) -> Option<u64> {
+        self.rate
+            .into_iter()
+            .chain(self.limit.map(NonZeroU64::get))
+            .min()
     }
 
     /// Counts a write, and adjusts the rate if a step has ended.
     pub(crate) fn count(&mut self, bytes: u64, now: Instant, measure: impl FnOnce() -> Measured) {
         self.written += bytes;
-        if let Some(rate) = self.rate {
+        if let Some(rate) = self.allowed() {
             // Timers fire late. The stream may catch up on that, but not on a time in which it was idle.
             let earliest = now.checked_sub(STEP_MIN / 10).unwrap_or(now);
             self.next_write =
@@ -100,6 +112,24 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_holds_from_the_first_second_on_an_idle_link() {
+        let (start, round_trip) = (Instant::now(), Duration::from_millis(20));
+        let link = Measured {
+            round_trip,
+            round_trip_min: round_trip,
+            sent: 0,
+        };
+        let (mut pace, mut sent) = (Pace::new(start, link), 0);
+        pace.limit = NonZeroU64::new(200_000);
+        while pace.next_write() < start + Duration::from_secs(1) && sent < 1_000_000 {
+            let bytes = pace.write_max().min(1 << 16) as u64;
+            sent += bytes;
+            pace.count(bytes, pace.next_write(), || link);
+        }
+        assert_eq!(sent, 200_000);
+    }
 
     /// Sends for two minutes over a link with this rate and an endless queue, in which others keep `others` of waiting time.
     /// Returns the share of the link that the second half has used, in percent, and its longest waiting time.

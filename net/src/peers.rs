@@ -149,6 +149,8 @@ impl Links {
 pub(crate) struct PeerState {
     addresses: Vec<SocketAddr>,
     pub(crate) last_seen: Option<SocketAddr>,
+    /// See `Endpoint::suggest_addresses`.
+    suggested: Vec<SocketAddr>,
     /// The addresses of multicast calls since the last connection.
     calls: missing::Calls,
     control: Links,
@@ -263,6 +265,21 @@ impl Peers {
                 peer.links_of(class).backoff.reset();
             }
         }
+    }
+
+    pub(crate) fn suggest_addresses(&mut self, id: NodeId, addresses: &[SocketAddr]) -> bool {
+        let Ok(peer) = self.trusted(id) else {
+            return false;
+        };
+        let mut new = Vec::from_iter(addresses.iter().copied().take(MAX_ADDRESSES).map(canonical));
+        new.retain(|address| !peer.suggested.contains(address));
+        if new.is_empty() {
+            return false;
+        }
+        peer.suggested.splice(..0, new);
+        peer.suggested.truncate(MAX_ADDRESSES);
+        self.end_backoff(id);
+        true
     }
 
     /// Replaces the trust set. Returns the connections that must be closed, and why.

@@ -55,6 +55,14 @@ impl SendStream {
             Box::pin(sleep_until(now)),
         )));
     }
+
+    /// Like [`Self::yield_to_others`], and never writes more than this many bytes per second. `None`: no such limit.
+    pub fn yield_and_limit(&mut self, rate: Option<std::num::NonZeroU64>) {
+        self.yield_to_others();
+        if let Some((pace, _)) = self.pace.as_deref_mut() {
+            pace.limit = rate;
+        }
+    }
 }
 
 fn measure(connection: &quinn::Connection) -> Measured {

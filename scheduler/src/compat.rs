@@ -9,7 +9,7 @@ use crate::{
     observed::{Observed, Record},
     order::{Command, Order},
     payload::TokenRecord,
-    registry::{Registry, SignedBytes},
+    registry::{JoinTerms, Registry, SignedBytes},
 };
 
 /// Some of the questions to a peer. Each has the same bytes as the [`Query`] of its name.
@@ -79,7 +79,7 @@ const BEFORE_ZONE: char = '\0';
 
 impl Order {
     /// [`Self::AddToken`] for a token whose machines join this zone.
-    #[deprecated(note = "use `Command::AddZoneToken`")]
+    #[deprecated(note = "use `Command::AddToken`")]
     #[must_use]
     pub fn add_zone_token(id: &str, record: TokenRecord, zone: &str) -> Self {
         Self::AddToken(format!("{id}{BEFORE_ZONE}{zone}"), record)
@@ -91,10 +91,10 @@ impl From<Order> for Command {
         match order {
             Order::By(grant, order) => Self::By(grant, Box::new((*order).into())),
             Order::AddToken(id, record) => match id.split_once(BEFORE_ZONE) {
-                Some((id, zone)) => Self::AddZoneToken {
+                Some((id, zone)) => Self::AddToken {
                     id: id.to_owned(),
                     record,
-                    zone: zone.to_owned(),
+                    terms: JoinTerms::new(Some(zone.to_owned()), false),
                 },
                 None => Self::Order(Order::AddToken(id, record)),
             },
@@ -109,7 +109,11 @@ impl Command {
     pub fn into_order(self) -> Option<Order> {
         Some(match self {
             Self::Order(order) => order,
-            Self::AddZoneToken { id, record, zone } => Order::add_zone_token(&id, record, &zone),
+            Self::AddToken { id, record, terms } if !terms.is_worker => match terms.zone {
+                Some(zone) => Order::add_zone_token(&id, record, &zone),
+                None => Order::AddToken(id, record),
+            },
+            Self::AddToken { .. } | Self::InZone(..) => return None,
             Self::By(grant, command) => Order::By(grant, Box::new(command.into_order()?)),
         })
     }
@@ -203,10 +207,10 @@ mod tests {
             is_expired: false,
         };
         let order = Order::add_zone_token("id", record.clone(), "shop");
-        let command = Command::AddZoneToken {
+        let command = Command::AddToken {
             id: "id".into(),
             record,
-            zone: "shop".into(),
+            terms: JoinTerms::new(Some("shop".into()), false),
         };
         assert_eq!(Command::from(order.clone()), command);
         assert_eq!(command.into_order(), Some(order));

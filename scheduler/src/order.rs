@@ -13,7 +13,7 @@ use crate::{
     access::{Grant, GrantId, Quota},
     file::SealedKeys,
     payload::TokenRecord,
-    registry::Unsigned,
+    registry::{JoinTerms, Unsigned},
     spec::{ClusterSpec, FileKind, FileSpec, NetworkSpec, NodeSpec},
     task::{FileId, NetworkId, ServiceId, Slot},
 };
@@ -30,7 +30,7 @@ pub enum Order {
     UpdateService {
         /// The service to change.
         service: ServiceId,
-        /// The version that the change is based on. If the service has another version now, the order is refused.
+        /// The version that the change is based on. If the service has got another spec since, the order is refused.
         version: u64,
         /// The whole new spec. `None`: return to the spec before the last update.
         spec_json: Option<String>,
@@ -213,14 +213,16 @@ pub enum Order {
 pub enum Command {
     /// Carry out an order.
     Order(Order),
-    /// Like [`Order::AddToken`], for a token whose machines join a zone.
-    AddZoneToken {
+    /// Carry out an order about the data that this zone has of a service for each zone.
+    InZone(String, Order),
+    /// Like [`Order::AddToken`], for a token whose machines join a zone, or are workers.
+    AddToken {
         /// The id of the token.
         id: String,
         /// Its public half.
         record: TokenRecord,
-        /// The name of the zone.
-        zone: String,
+        /// What it makes of its machines.
+        terms: JoinTerms,
     },
     /// Like [`Order::By`].
     By(GrantId, Box<Command>),

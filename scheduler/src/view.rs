@@ -77,7 +77,7 @@ pub struct ClusterView {
     pub pending_since: BTreeMap<(ServiceId, Slot), Duration>,
     /// The node with the local volumes of each slot that has any.
     pub homes: BTreeMap<(ServiceId, Slot), NodeId>,
-    /// The copies of the slots that get any, or that were restored.
+    /// The copies of the slots that get any, or that were restored. A slot of a service for each zone is there once for each zone.
     pub copies: Vec<CopiesView>,
     /// The settings of the cluster.
     pub spec: ClusterSpec,
@@ -91,7 +91,7 @@ pub struct ClusterView {
     pub held_back: Vec<HeldBack>,
     /// This node's reports about the last partitions, the oldest first.
     pub partitions: Vec<Arc<PartitionReport>>,
-    /// Digest of the desired state. Two nodes with the same digest hold the same registry.
+    /// Digest of the desired state. Two nodes with the same digest hold the same registry, apart from the entries of zones.
     pub desired_root: u64,
     /// Warnings for users, such as clocks that differ, conflicting writes, or two machines with one key.
     pub warnings: Vec<String>,
@@ -141,11 +141,10 @@ impl ClusterView {
             && keeps_nothing
     }
 
-    /// The copies of a slot.
+    /// The copies of a slot, in this node's zone if its service runs in each.
     #[must_use]
     pub fn copies_of(&self, service: ServiceId, slot: Slot) -> Option<&CopiesView> {
-        let mut all = self.copies.iter();
-        all.find(|one| (one.service, one.slot) == (service, slot))
+        self.copies_near(self.this_node, service, slot)
     }
 
     /// A task of this node.

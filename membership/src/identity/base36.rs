@@ -6,6 +6,8 @@ use std::fmt;
 const ALPHABET: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 /// 36^25 is just above 2^129, so every 128-bit number fits into 25 digits.
 const LENGTH: usize = 25;
+/// How many digits fit into 64 bits, whose division is far quicker than that of 128.
+const WORD_DIGITS: u32 = 12;
 
 /// A 128-bit number that prints and parses as 25 characters of base 36.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -26,9 +28,14 @@ impl fmt::Display for Base36 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut digits = [b'0'; LENGTH];
         let mut rest = self.0;
-        for digit in digits.iter_mut().rev() {
-            *digit = ALPHABET[(rest % 36) as usize];
-            rest /= 36;
+        for word in digits.rchunks_mut(WORD_DIGITS as usize) {
+            let base = 36_u128.pow(WORD_DIGITS);
+            let mut low = u64::try_from(rest % base).map_err(|_| fmt::Error)?;
+            rest /= base;
+            for digit in word.iter_mut().rev() {
+                *digit = ALPHABET[(low % 36) as usize];
+                low /= 36;
+            }
         }
         f.pad(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }

@@ -142,6 +142,13 @@ impl Endpoint {
         self.inner.peers().set_addresses(id, addresses);
     }
 
+    /// Adds addresses at which a peer may be, such as those of its name in the DNS. They are tried after its own, and a
+    /// machine without the peer's key gets no connection. Returns whether any of them is new.
+    #[must_use]
+    pub fn suggest_addresses(&self, id: NodeId, addresses: &[SocketAddr]) -> bool {
+        self.inner.peers().suggest_addresses(id, addresses)
+    }
+
     /// The last known address of a peer: that of its last connection. New addresses from [`Endpoint::set_addresses`]
     /// clear it, unless the peer is connected.
     #[must_use]

@@ -14,6 +14,7 @@ impl PeerState {
             .iter()
             .chain(self.calls.addresses())
             .chain(&self.addresses)
+            .chain(&self.suggested)
         {
             if !addresses.contains(address) {
                 addresses.push(*address);

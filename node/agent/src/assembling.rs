@@ -64,6 +64,12 @@ impl Start {
         let (sites, trouble) = (frontend.site_troubles, disk.trouble());
         let ports = PortTroubles::new(&frontend.balancer, sites, networks.clone(), trouble);
         let guests = Guests::of(networks);
+        let handle = &frontend.handle;
+        let fleet = crate::fleet::start(
+            handle.view.clone(),
+            handle.monitor.meter.clone(),
+            handle.agent.listen.port(),
+        );
         let hostname = frontend.facts.hostname.clone();
         let addresses = frontend.addresses.now();
         let config = peer_config(&self.args, secret, entered, addresses, frontend.facts)?;
@@ -89,6 +95,7 @@ impl Start {
             next_ticket: 0,
             concern: self.args.concern(),
             view_due: true,
+            data_root: 0,
             reach: frontend.shown.reach,
             missed: Default::default(),
             seen_by: Default::default(),
@@ -105,6 +112,7 @@ impl Start {
             addresses: frontend.addresses,
             ports,
             guests,
+            fleet,
             requests: frontend.requests,
             moves: moving,
             signals,

@@ -8,6 +8,7 @@ mod answers;
 mod assembling;
 mod balancing;
 mod ended;
+mod fleet;
 mod floating;
 mod frontend;
 mod joining;

@@ -238,7 +238,9 @@ impl Start {
                 self.systemd.ready();
                 self.systemd.status("joining a cluster".to_owned());
             }
-            let cluster = self.enter(frontend, token.as_ref()).await;
+            let cluster = self
+                .enter(frontend, token.as_ref(), Availability::Active)
+                .await;
             self.token = token;
             return Ok(ClusterEntered {
                 cluster: cluster?,
@@ -266,7 +268,10 @@ impl Start {
             if asked.advertise.is_some() {
                 frontend.addresses.advertise(asked.advertise.clone());
             }
-            match self.enter(frontend, asked.token.as_ref()).await {
+            match self
+                .enter(frontend, asked.token.as_ref(), asked.availability)
+                .await
+            {
                 Ok(cluster) => {
                     keep_advertised(&self.args.data_dir, asked.advertise.as_ref());
                     return Ok(ClusterEntered {
@@ -289,12 +294,14 @@ impl Start {
         &mut self,
         frontend: &mut Frontend,
         token: Option<&JoinToken>,
+        availability: Availability,
     ) -> Result<Entered, Failure> {
         let attempt = enter::JoinOrFound {
             endpoint: &frontend.endpoint,
             hostname: &frontend.facts.hostname,
             data_dir: &self.args.data_dir,
             token,
+            availability,
         };
         let requests = &mut frontend.requests;
         let entered = tokio::select! {

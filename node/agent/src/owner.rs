@@ -3,6 +3,7 @@
 mod carry_out;
 mod checks;
 mod ending;
+mod fleet;
 mod missed;
 mod moving;
 mod orders;
@@ -92,6 +93,8 @@ pub(super) struct Owner {
     /// The write concern of orders that name none.
     pub(super) concern: WriteConcern,
     pub(super) view_due: bool,
+    /// The digest of the registry from which the storage has its data.
+    pub(super) data_root: u64,
     /// How this node reached the others at the last check.
     pub(super) reach: watch::Sender<Reach>,
     /// Nodes that this node can't reach, for the log.
@@ -139,6 +142,7 @@ pub(super) struct Sources<'a> {
     pub(super) addresses: OwnAddresses,
     pub(super) ports: PortTroubles,
     pub(super) guests: Guests,
+    pub(super) fleet: mpsc::Receiver<crate::fleet::News>,
     pub(super) requests: Requests,
     pub(super) moves: mpsc::Receiver<Move>,
     pub(super) signals: &'a mut Signals,
@@ -214,6 +218,7 @@ impl Owner {
                 }
                 Some(request) = sources.requests.leaving.recv() => self.leave(request),
                 Some(request) = sources.requests.entering.recv() => self.enter(request, &sources.addresses),
+                Some(news) = sources.fleet.recv() => self.take_fleet_news(news),
                 Some(to) = sources.moves.recv() => self.move_to(to),
                 () = sources.alarm.wait_until(wake_at) => {
                     self.handle_deadlines(&mut checked_at);
@@ -356,15 +361,23 @@ impl Owner {
         ) {
             return request.reply.refuse(refusal);
         }
+        if hello.feature_level < shoal_scheduler::spec::zone::FLEET_LEVEL
+            && self.peer.needs_fleet_level(&name)
+        {
+            let why = "this machine's version of Shoal is too old for tokens for workers, and for jobs and secrets for each zone: upgrade it";
+            return request.reply.refuse(JoinRefusal::Other(why.to_owned()));
+        }
         let ticket = self.new_ticket();
         let joiner = request.key;
         self.waiting.joins.insert(ticket, request.reply);
-        self.input(Input::Join {
+        let join = Input::Join {
             ticket,
             key: joiner,
             token: name,
             proof: hello.proof(),
-        });
+        };
+        self.peer.admit(join, hello.availability);
+        self.input(Input::Tick);
     }
 
     /// Writes the members' addresses and admissions to the disk. A restarted agent needs them to find and trust the

@@ -105,6 +105,7 @@ pub(super) fn start(
         .storage()
         .map(shoal_storage::Storage::overview);
     let overview = overview.unwrap_or_else(|| watch::Sender::default().subscribe());
+    let zones = monitor.zones.clone();
     let recorder = Recorder {
         view: handle.view.clone(),
         timeline: monitor.timeline.clone(),
@@ -126,7 +127,7 @@ pub(super) fn start(
             .await
             .is_ok()
         {
-            recorder.run_with(overview).await;
+            recorder.run_with(overview, zones).await;
         }
     }));
     let notifying = shoal_api::notify(handle.clone(), args.data_dir.clone(), args.notify.clone());

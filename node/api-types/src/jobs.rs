@@ -77,6 +77,9 @@ pub enum Job {
     PinImages,
 }
 
+/// The label of the schedule's secret with the most bytes per second that a backup sends through each uplink.
+pub const RATE_LABEL: &str = "shoal.backup-rate";
+
 /// The value of the schedule's secret.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -120,6 +123,34 @@ pub enum DataJob {
     CreateSnapshots {
         services: Vec<String>,
         purpose: Purpose,
+        /// Only the data that this zone has of services for each zone. `None`: all data except that of other zones.
+        #[serde(default)]
+        zone: Option<String>,
+    },
+    /// Like [`Job::CreateBackup`].
+    CreateFleetBackup {
+        repository: Repository,
+        /// Only the volumes in these zones. Empty: all.
+        zones: Vec<String>,
+        /// See [`RATE_LABEL`].
+        rate: Option<u64>,
+    },
+    /// Answer: for the id of each backup, the zones of which it has all data. For that of each part, its zone.
+    ListZones { repository: Repository },
+    /// Answer: the id of the last backup with data of a removed machine of this zone, if there is one.
+    LastBeforeRemoval {
+        repository: Repository,
+        zone: String,
+    },
+    /// Bring a snapshot of a backup to the node with this id, without giving it the password. Answer: the repository and
+    /// the snapshot for its [`Job::FetchBackup`].
+    StageBackup {
+        repository: Repository,
+        snapshot: String,
+        node: String,
+        /// The first of its volumes.
+        volume: String,
+        rate: Option<u64>,
     },
     /// Answer: how many bytes of data the node could keep a copy of, and also restore.
     Room,

@@ -12,5 +12,6 @@ pub mod jobs;
 pub mod objects;
 pub mod protection;
 pub mod repository;
+pub mod restoring;
 pub mod signing;
 pub mod spec_defaults;

@@ -60,6 +60,8 @@ impl AgentHandle {
                 to,
                 ask_for_all(self, |reply| Question::Drain { node, reply }).await?,
             ),
+            AgentRequest::VolumesOfZones(to) => read(to, Value::Array(Vec::new())),
+            _ => Err(ApiError::Unavailable("this agent can't do that".to_owned())),
         }
     }
 }

@@ -224,6 +224,13 @@ async fn encrypted(
     let managers = view.nodes.values().filter(|node| !node.is_demoted);
     // In a locked cluster, no other machine gets the key before it may run a task with the secret.
     let managers = managers.filter(|_| !view.people.grants.is_locked());
+    // The managers of other shops must not get a zone's value.
+    let placeholder = spec.name.rsplit_once('.').map(|(name, _)| name);
+    let is_of_zone = view
+        .secrets
+        .values()
+        .any(|one| Some(one.spec.name.as_str()) == placeholder && one.spec.is_per_zone());
+    let managers = managers.filter(|node| !(is_of_zone && view.is_distant(node.id)));
     let mut readers = keepers(id, managers.map(|node| node.id));
     if !readers.contains(&view.this_node) {
         readers.push(view.this_node);

@@ -12,13 +12,15 @@ pub(super) async fn fetch(
     session: &Session,
     services: &[&str],
     slot: Option<&str>,
+    zone: Option<&str>,
 ) -> Vec<TaskFailure> {
     if services.is_empty() {
         return Vec::new();
     }
     let target = Target::new(PATH)
         .with("services", services.join(","))
-        .maybe("slot", slot);
+        .maybe("slot", slot)
+        .maybe("zone", zone);
     session.client.get(target).await.unwrap_or_default()
 }
 
@@ -30,7 +32,7 @@ pub(super) fn text(failure: &TaskFailure) -> String {
 
 /// Explains the slots of these services that don't stay up.
 pub(super) async fn print(session: &mut Session, services: &[&str]) -> Result<(), CliError> {
-    let failures = fetch(session, services, None).await;
+    let failures = fetch(session, services, None, None).await;
     let mut lasting = failures.iter().filter(|failure| failure.is_failing);
     lasting.try_for_each(|failure| session.out.note(&format!("\n{}", text(failure))))
 }

@@ -14,6 +14,7 @@ use shoal_client::{
     query::{Filters, Target},
 };
 use shoal_options::values::{WriteArgs, key_value};
+use shoal_scheduler::spec::{ServiceSpec, zone};
 
 use super::{
     format::{
@@ -109,6 +110,9 @@ pub(crate) struct CreateArgs {
     /// Treat the value as a template in this language, and fill it in for each task
     #[arg(long, value_parser = ["golang"])]
     template_driver: Option<String>,
+    /// Give this value only to the tasks in one zone; each zone then needs its own
+    #[arg(long, value_parser = zone::parse)]
+    zone: Option<String>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -164,8 +168,17 @@ pub(crate) async fn run(
     }
 }
 
-async fn create(session: &mut Session, kind: Kind, args: CreateArgs) -> Result<(), CliError> {
+async fn create(session: &mut Session, kind: Kind, mut args: CreateArgs) -> Result<(), CliError> {
     let value = read(&args.file)?;
+    if let Some(zone) = &args.zone {
+        create_placeholder(session, kind, &args.name).await?;
+        if !crate::zone::exists(session, zone).await? {
+            session.out.note(&format!(
+                "warning: zone {zone} has no node yet: see shoal zone ls"
+            ))?;
+        }
+        args.name = format!("{}.{zone}", args.name);
+    }
     let spec = spec(
         &args.name,
         args.label,
@@ -176,6 +189,26 @@ async fn create(session: &mut Session, kind: Kind, args: CreateArgs) -> Result<(
     let answer = session.client.post(&target, Some(&spec)).await?;
     session.out.line(&answer.id()?)?;
     session.warn(&answer)
+}
+
+/// Creates the file to which services refer in place of the zones' values, unless it exists.
+async fn create_placeholder(session: &Session, kind: Kind, name: &str) -> Result<(), CliError> {
+    let label = (ServiceSpec::PER_LABEL.to_owned(), "zone".to_owned());
+    match only_one(kind, name, session.client.get(kind.path()).await?)? {
+        Some(found) if found.spec.labels.get(&label.0) == Some(&label.1) => Ok(()),
+        Some(_) => Err(CliError::failed(format!(
+            "{} {name} has one value for all zones: remove it, or use another name",
+            kind.word()
+        ))),
+        None => {
+            let spec = spec(name, [label], None, b"Each zone has a value of its own.\n");
+            session
+                .client
+                .post(Target::new(kind.path()).then("/create"), Some(&spec))
+                .await
+                .map(drop)
+        }
+    }
 }
 
 /// The secret or config with exactly this name. Fails if several have this name: two sides of a partition can each

@@ -66,7 +66,14 @@ pub(crate) async fn run(session: &mut Session, args: JoinArgs) -> Result<(), Cli
         "Availability": availability.as_ref().map(|value| value.get_name()),
     });
     let joined = session.client.try_post("/swarm/join", Some(&request));
-    if let Err(refusal) = joined.await? {
+    let joined = joined.await?;
+    if joined
+        .as_ref()
+        .is_ok_and(|answer| answer.body["Reconnected"] == true)
+    {
+        return session.out.line("This machine has found its cluster again");
+    }
+    if let Err(refusal) = joined {
         if refusal.code != Some(ErrorCode::InACluster) {
             return Err(refusal.into());
         }

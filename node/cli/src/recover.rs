@@ -5,7 +5,7 @@ use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
 use shoal_scheduler::recovery::{CopiedData, DataOverview, Obstacle, Step};
 
-use crate::{format::words::harmless, restoring, session::Session, snapshot};
+use crate::{format::words::harmless, restoring, session::Session, snapshot, zone::ZoneArgs};
 
 /// Options of `recover`.
 #[derive(Args, Debug)]
@@ -15,6 +15,8 @@ pub(crate) struct RecoverArgs {
     /// Confirm that the missing machines are off; if they run, the app may run twice
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    zone: ZoneArgs,
 }
 
 /// What happens to the data of the cluster. Older agents tell nothing.
@@ -36,6 +38,23 @@ pub(crate) async fn overview_of(
     Ok(overview)
 }
 
+/// The data with copies of some services, in a zone if one is named.
+async fn copied(
+    session: &Session,
+    services: &[Service],
+    zone: Option<&str>,
+) -> Result<Vec<CopiedData>, CliError> {
+    let Some(zone) = zone else {
+        return Ok(overview_of(session, services.iter()).await?.copied);
+    };
+    let mut overview: DataOverview = session
+        .client
+        .get(format!("/shoal/v1/recovery?zone={zone}"))
+        .await?;
+    overview.retain(|id| services.iter().any(|one| one.id == id.to_string()));
+    Ok(overview.copied)
+}
+
 pub(crate) fn warn(session: &mut Session, overview: &DataOverview) -> Result<(), CliError> {
     overview
         .warnings()
@@ -47,10 +66,16 @@ pub(crate) fn warn(session: &mut Session, overview: &DataOverview) -> Result<(),
 pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), CliError> {
     restoring::check_admin(session).await?;
     let services = restoring::services_of(session, Some(&args.name)).await?;
+    let zone = args.zone.zone.as_deref();
     let (all, name) = (
-        overview_of(session, services.iter()).await?.copied,
+        copied(session, &services, zone).await?,
         harmless(&args.name),
     );
+    if all.is_empty() && zone.is_none() && services.iter().any(|one| one.spec.is_per_zone()) {
+        return Err(CliError::failed(format!(
+            "{name} has no data with copies in this zone. To name another: --zone"
+        )));
+    }
     if all.is_empty() {
         return Err(CliError::failed(format!(
             "{name} has no data with copies. To see what it waits for: shoal ps"
@@ -83,7 +108,7 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
             _ => return Err(CliError::failed(words)),
         }
     }
-    restore(session, &services, &all).await?;
+    restore(session, &services, &all, zone).await?;
     // This comes last. Otherwise the cluster could begin a restore of its own.
     if lacks_voters {
         let answer = session
@@ -111,6 +136,7 @@ async fn restore(
     session: &mut Session,
     services: &[Service],
     all: &[CopiedData],
+    zone: Option<&str>,
 ) -> Result<(), CliError> {
     let wanted = Vec::from_iter(all.iter().filter_map(wanted_restore));
     if wanted.is_empty() {
@@ -118,7 +144,7 @@ async fn restore(
     }
     let fetched = snapshot::restore::fetch(session, &wanted).await?;
     // Meanwhile, the home may have returned, or the cluster may have restored the data itself.
-    let now = overview_of(session, services.iter()).await?.copied;
+    let now = copied(session, services, zone).await?;
     if wanted
         .iter()
         .all(|(id, _)| now.iter().any(|one| one.restorable.as_ref() == Some(id)))

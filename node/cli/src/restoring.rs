@@ -8,11 +8,12 @@ use serde_json::{Value, json};
 use shoal_api_types::{
     jobs::Job,
     objects::{Me, Node, Service, Task, spec},
+    restoring::{BACKUP_LABEL, HELD, REPLICAS_LABEL, ZONES_LABEL},
 };
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::{
-    spec::{Availability, ServiceSpec},
+    spec::{Availability, ServiceSpec, zone},
     volume::{SavedVolume, short_id},
 };
 
@@ -23,17 +24,12 @@ pub(super) const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
 /// Time limit for the tasks of a service to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// The label of a service that a restore has scaled to 0. It has the number of replicas, in case the restore is interrupted.
-const REPLICAS_LABEL: &str = "com.docker.stack.restoring";
-/// No node meets this constraint. It stops global services and jobs, which can't be scaled.
-const HELD: &str = "node.labels.stopped-by==restore";
-
 /// A node, as a restore needs to know it.
 #[derive(Clone)]
 pub(super) struct Machine {
     pub(super) id: String,
     pub(super) name: String,
-    /// Whether it is a manager that is up.
+    /// Whether it is up, and may get the data. Workers get only that of their zone, and their own.
     pub(super) is_ready: bool,
     pub(super) is_active: bool,
     pub(super) object: Node,
@@ -51,6 +47,10 @@ pub(super) struct Restore {
     pub(super) id: String,
     /// When the snapshot was taken, in seconds since 1970.
     pub(super) taken_at: u64,
+    /// The only zone in which the services have to stop.
+    pub(super) zone: Option<String>,
+    /// For the restore of a zone: the id of the backup.
+    pub(super) backup: Option<String>,
 }
 
 impl Restore {
@@ -102,13 +102,33 @@ pub(super) async fn machines(session: &Session) -> Result<Vec<Machine>, CliError
     Ok(machines.collect())
 }
 
+/// The machines that may get the data of a zone.
+pub(super) fn of_zone(machines: &[Machine], zone: &str) -> Vec<Machine> {
+    let there = machines.iter().filter(|one| one.zone() == zone);
+    there
+        .map(|one| Machine {
+            is_ready: one.is_up(),
+            ..one.clone()
+        })
+        .collect()
+}
+
+/// Fails if the agent does not get the news of a zone. It could neither see its tasks stop, nor record a restore.
+pub(super) async fn check_zone(session: &Session, zone: &str) -> Result<(), CliError> {
+    session
+        .client
+        .get::<Value>(Target::new("/shoal/v1/recovery").with("zone", zone))
+        .await
+        .map(drop)
+}
+
 /// The machine that `--node` names.
 pub(super) fn chosen<'a>(machines: &'a [Machine], name: &str) -> Result<&'a Machine, CliError> {
     let mut ready = machines.iter().filter(|one| one.is_ready);
     let found = ready.find(|one| one.name == name || one.id == name);
     found.ok_or_else(|| {
         CliError::failed(format!(
-            "{name} is not a manager that is up: see shoal node ls"
+            "{name} is not a manager that is up, or is outside of the data's zone: see shoal node ls"
         ))
     })
 }
@@ -160,8 +180,25 @@ pub(super) fn resumed(spec: &Value) -> Value {
     {
         spec["Mode"] = json!({"Replicated": {"Replicas": count}});
     }
+    let zones = spec
+        .get_mut("Labels")
+        .and_then(Value::as_object_mut)
+        .and_then(|labels| {
+            labels.remove(BACKUP_LABEL);
+            labels.remove(ZONES_LABEL)
+        });
     if let Some(Value::Array(all)) = spec.pointer_mut("/TaskTemplate/Placement/Constraints") {
         all.retain(|one| one != HELD);
+        for zone in zones
+            .iter()
+            .filter_map(Value::as_str)
+            .flat_map(|names| names.split(','))
+        {
+            // The user may have written the same constraint.
+            if let Some(place) = all.iter().rposition(|one| *one == outside_of(zone)) {
+                all.remove(place);
+            }
+        }
     }
     spec
 }
@@ -170,10 +207,37 @@ pub(super) fn read(spec: &Value) -> ServiceSpec {
     serde_json::from_value(spec.clone()).unwrap_or_default()
 }
 
-/// Gives a service a spec with which it has no tasks.
-async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
+fn outside_of(name: &str) -> String {
+    format!("node.labels.{}!={name}", zone::LABEL)
+}
+
+/// The zones in which a service stops. Empty: all. The slots of an ordinary service would only move to other zones.
+fn stopping_zones<'a>(spec: &Value, zones: &'a [String]) -> &'a [String] {
+    let spec = read(spec);
+    if spec.is_per_zone() || spec.mode.is_global() {
+        zones
+    } else {
+        &[]
+    }
+}
+
+/// Gives a service a spec with which it has no tasks in these zones.
+async fn stop(
+    session: &Session,
+    spec: &Value,
+    zones: &[String],
+    backup: Option<&str>,
+) -> Result<(), CliError> {
     let (mut stopped, mode) = (resumed(spec), read(spec).mode);
-    if mode.is_global() || mode.is_job() {
+    if !zones.is_empty() {
+        let mut constraints = read(&stopped).task_template.placement.constraints;
+        constraints.extend(zones.iter().map(|zone| outside_of(zone)));
+        stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(constraints);
+        stopped["Labels"][ZONES_LABEL] = zones.join(",").into();
+        if let Some(id) = backup {
+            stopped["Labels"][BACKUP_LABEL] = id.into();
+        }
+    } else if mode.is_global() || mode.is_job() {
         stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(
             [
                 read(&stopped).task_template.placement.constraints,
@@ -189,7 +253,11 @@ async fn stop(session: &Session, spec: &Value) -> Result<(), CliError> {
 }
 
 /// Waits until the tasks of a service have ended on all machines that are up.
-async fn wait_until_stopped(session: &Session, name: &str) -> Result<(), CliError> {
+async fn wait_until_stopped(
+    session: &Session,
+    name: &str,
+    zones: &[String],
+) -> Result<(), CliError> {
     let (started, filters) = (Instant::now(), json!({"service": {name: true}}));
     while started.elapsed() < STOP_TIME_MAX {
         let (tasks, machines) = (
@@ -200,6 +268,7 @@ async fn wait_until_stopped(session: &Session, name: &str) -> Result<(), CliErro
         let is_live = |task: &Task| {
             let is_up = machines
                 .iter()
+                .filter(|one| zones.is_empty() || zones.iter().any(|zone| zone == one.zone()))
                 .any(|one| one.id == task.node_id.as_str() && one.object.status.state == "ready");
             is_up && ["preparing", "starting", "running"].contains(&task.status.state.as_str())
         };
@@ -215,12 +284,21 @@ async fn wait_until_stopped(session: &Session, name: &str) -> Result<(), CliErro
 
 /// Stops services at the same time. Each gets its spec for that.
 pub(super) async fn stop_all(session: &Session, specs: &[Value]) -> Result<(), CliError> {
+    stop_in(session, specs, &[], None).await
+}
+
+async fn stop_in(
+    session: &Session,
+    specs: &[Value],
+    zones: &[String],
+    backup: Option<&str>,
+) -> Result<(), CliError> {
     // One write after the other: a new service also creates the servers of its shared volumes.
     for spec in specs {
-        stop(session, spec).await?;
+        stop(session, spec, stopping_zones(spec, zones), backup).await?;
     }
     for spec in specs {
-        wait_until_stopped(session, spec::name(spec)).await?;
+        wait_until_stopped(session, spec::name(spec), stopping_zones(spec, zones)).await?;
     }
     Ok(())
 }
@@ -355,7 +433,15 @@ pub(super) async fn replace_volumes(
         session.out.note("Stopping the services that use the volumes. If this command is interrupted, type it again")?;
     }
     let placing = async {
-        stop_all(session, &stopped).await?;
+        let zones: Option<std::collections::BTreeSet<_>> =
+            restores.iter().map(|one| one.zone.clone()).collect();
+        stop_in(
+            session,
+            &stopped,
+            &Vec::from_iter(zones.unwrap_or_default()),
+            restores.iter().find_map(|one| one.backup.as_deref()),
+        )
+        .await?;
         for restore in restores {
             place(session, restore).await?;
         }
@@ -404,13 +490,16 @@ impl Machine {
         self.object.status.state == "ready"
     }
 
-    /// Workers keep the copies of their zone.
+    pub(super) fn zone(&self) -> &str {
+        crate::zone::of(&self.object)
+    }
+
+    pub(super) fn is_worker(&self) -> bool {
+        self.object.spec.role != "manager"
+    }
+
+    /// Workers keep the copies of their zone. Others have at most what a restore has replaced, so nobody misses them.
     pub(super) fn may_keep_copies(&self) -> bool {
-        self.object.spec.role == "manager"
-            || self
-                .object
-                .spec
-                .labels
-                .contains_key(shoal_scheduler::spec::zone::LABEL)
+        !self.is_worker() || self.is_up() || self.object.spec.labels.contains_key(zone::LABEL)
     }
 }

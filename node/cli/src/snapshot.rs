@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
 use shoal_api_types::{
     jobs::{DataJob, FileSource, FoundSnapshot, Job, ListedSnapshot, MadeSnapshot, Purpose},
-    objects::{Service, Volume},
+    objects::Volume,
 };
 use shoal_client::{
     error::{CliError, each},
@@ -27,6 +27,7 @@ use super::{
     restoring::{Machine, job},
     session::Session,
 };
+use crate::zone::{self, ZoneArgs};
 
 const LAYOUT: Layout = Layout {
     table: "{{.ID}}\t{{.Slot}}\t{{.Node}}\t{{.Taken}}\t{{.Volumes}}\t{{.Kind}}",
@@ -34,12 +35,17 @@ const LAYOUT: Layout = Layout {
         ("ID", "ID"),
         ("Slot", "SLOT"),
         ("Node", "NODE"),
+        ("Zone", "ZONE"),
         ("Taken", "TAKEN"),
         ("Volumes", "VOLUMES"),
         ("Kind", "KIND"),
         ("Repository", "REPOSITORY"),
     ],
     quiet: "ID",
+};
+const WITH_ZONES: Layout = Layout {
+    table: "{{.ID}}\t{{.Slot}}\t{{.Zone}}\t{{.Node}}\t{{.Taken}}\t{{.Volumes}}\t{{.Kind}}",
+    ..LAYOUT
 };
 /// The maximum number of machines that are asked at a time.
 const ASKED_AT_ONCE: usize = 16;
@@ -51,6 +57,8 @@ pub(crate) enum SnapshotCommand {
     Create {
         /// Name of a project, stack or service [default: all]
         name: Option<String>,
+        #[command(flatten)]
+        zone: ZoneArgs,
     },
     /// Get one file out of a snapshot
     Get {
@@ -83,6 +91,8 @@ pub(crate) struct LsArgs {
     service: Option<String>,
     #[command(flatten)]
     list: ListArgs,
+    #[command(flatten)]
+    zone: ZoneArgs,
 }
 
 /// Options of `snapshot restore`.
@@ -112,7 +122,7 @@ pub(crate) async fn run(session: &mut Session, command: SnapshotCommand) -> Resu
             let fetched = restore::fetch(session, &[(args.snapshot, args.node)]).await?;
             fetched.put_in_place(session).await
         }
-        SnapshotCommand::Create { name } => create(session, name.as_deref()).await,
+        SnapshotCommand::Create { name, zone } => create(session, name.as_deref(), &zone).await,
         SnapshotCommand::Get { snapshot, file } => get(session, &snapshot, &file).await,
         SnapshotCommand::Rm(args) => rm(session, &args.snapshots).await,
         SnapshotCommand::Verify { service } => verify(session, service).await,
@@ -125,11 +135,21 @@ pub(crate) async fn all(
     session: &mut Session,
     service: Option<String>,
 ) -> Result<Vec<(Machine, ListedSnapshot)>, CliError> {
+    in_zone(session, service, None).await
+}
+
+async fn in_zone(
+    session: &mut Session,
+    service: Option<String>,
+    zone: Option<&str>,
+) -> Result<Vec<(Machine, ListedSnapshot)>, CliError> {
     let (machines, listing) = (
         restoring::machines(session).await?,
         Job::ListSnapshots { service },
     );
-    let keepers = machines.into_iter().filter(Machine::may_keep_copies);
+    let keepers = machines
+        .into_iter()
+        .filter(|one| one.may_keep_copies() && zone.is_none_or(|zone| zone == one.zone()));
     let answers = stream::iter(keepers).map(async |machine| match machine.is_up() {
         true => (job(session, Some(&machine.id), &listing).await, machine),
         false => (Err(CliError::failed("it is down")), machine),
@@ -169,35 +189,17 @@ pub(crate) fn find<'a>(
     })
 }
 
-/// The zone of a snapshot, if its service runs for each zone. Fails in other zones: they don't know what depends on it.
-async fn own_zone<'a>(
-    session: &Session,
-    keeper: &'a Machine,
-    found: &FoundSnapshot,
-) -> Result<Option<&'a str>, CliError> {
-    let (name, _) = found.slot.rsplit_once('.').unwrap_or_default();
-    let services: Vec<Service> = session.client.get("/services?all=true").await?;
-    if !services
-        .iter()
-        .any(|one| one.spec.name == name && one.spec.is_per_zone())
-    {
-        return Ok(None);
-    }
-    let me = session
-        .client
-        .get(Target::new("/nodes").segment(&crate::tasks::own_node(session).await?))
-        .await?;
-    match crate::zone::of(&keeper.object) {
-        zone if zone == crate::zone::of(&me) => Ok(Some(zone)),
-        zone => Err(CliError::failed(format!(
-            "the snapshot belongs to zone {}: run this on a manager there. To get one: shoal node promote {}",
-            harmless(zone),
-            keeper.name
-        ))),
-    }
-}
-
-async fn create(session: &mut Session, name: Option<&str>) -> Result<(), CliError> {
+async fn create(
+    session: &mut Session,
+    name: Option<&str>,
+    only: &ZoneArgs,
+) -> Result<(), CliError> {
+    let (only, me) = (
+        only.checked(session).await?,
+        crate::tasks::own_node(session).await?,
+    );
+    let machines = restoring::machines(session).await?;
+    let own_zone = machines.iter().find(|one| one.id == me).map(Machine::zone);
     let mut apps = BTreeMap::<_, Vec<String>>::new();
     for service in restoring::services_of(session, name).await? {
         let app = service
@@ -207,21 +209,35 @@ async fn create(session: &mut Session, name: Option<&str>) -> Result<(), CliErro
             .to_owned();
         apps.entry(app).or_default().push(service.spec.name.clone());
     }
-    let mut count = 0;
+    let (mut count, mut wanted) = (0, Vec::new());
     for services in apps.into_values() {
-        for one in make(session, services, Purpose::Manual).await? {
-            session
-                .out
-                .line(&harmless(one.ids.first().map_or("", String::as_str)))?;
-            for id in one.ids.iter().skip(1) {
-                session.out.note(&format!(
-                    "Another machine has the same data as snapshot {}",
-                    harmless(id)
-                ))?;
-            }
-            count += 1;
-        }
+        wanted.push((services.clone(), only.map(str::to_owned)));
+        let others = zone::running(session, &services)
+            .await?
+            .into_iter()
+            .map(|zone| zone.name);
+        let others = others.filter(|zone| only.is_none() && Some(zone.as_str()) != own_zone);
+        wanted.extend(others.map(|zone| (services.clone(), Some(zone))));
     }
+    each(
+        &wanted,
+        async |(services, zone): &(Vec<String>, Option<String>)| {
+            for one in make_in(zone.clone(), session, services.clone(), Purpose::Manual).await? {
+                session
+                    .out
+                    .line(&harmless(one.ids.first().map_or("", String::as_str)))?;
+                for id in one.ids.iter().skip(1) {
+                    session.out.note(&format!(
+                        "Another machine has the same data as snapshot {}",
+                        harmless(id)
+                    ))?;
+                }
+                count += 1;
+            }
+            Ok(())
+        },
+    )
+    .await?;
     match count {
         0 => Err(CliError::failed(
             "there is no data to make a snapshot of: see shoal volume ls",
@@ -236,10 +252,23 @@ pub(crate) async fn make(
     services: Vec<String>,
     purpose: Purpose,
 ) -> Result<Vec<MadeSnapshot>, CliError> {
+    make_in(None, session, services, purpose).await
+}
+
+async fn make_in(
+    zone: Option<String>,
+    session: &mut Session,
+    services: Vec<String>,
+    purpose: Purpose,
+) -> Result<Vec<MadeSnapshot>, CliError> {
     let made: Vec<MadeSnapshot> = job(
         session,
         None,
-        &DataJob::CreateSnapshots { services, purpose },
+        &DataJob::CreateSnapshots {
+            services,
+            purpose,
+            zone,
+        },
     )
     .await?;
     for one in made.iter().filter(|one| one.is_at_home) {
@@ -277,7 +306,12 @@ async fn get(session: &mut Session, id: &str, args: &file::FileArgs) -> Result<(
 }
 
 async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
-    let (all, now) = (all(session, args.service).await?, (session.now)());
+    let zone = args.zone.checked(session).await?;
+    let (all, now) = (in_zone(session, args.service, zone).await?, (session.now)());
+    let has_zones = all
+        .iter()
+        .any(|(machine, _)| machine.zone() != shoal_scheduler::spec::zone::DEFAULT);
+    let layout = if has_zones { &WITH_ZONES } else { &LAYOUT };
     let rows = all.into_iter().map(
         |(
             machine,
@@ -300,6 +334,7 @@ async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
             row([
                 ("ID", short_id(&one.name)),
                 ("Slot", one.slot),
+                ("Zone", machine.zone().to_owned()),
                 ("Node", machine.name),
                 ("Taken", human::ago(&one.taken_at, now)),
                 ("Volumes", one.volumes.join(",")),
@@ -311,14 +346,14 @@ async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
             ])
         },
     );
-    args.list.print(&mut session.out, &LAYOUT, rows.collect())
+    args.list.print(&mut session.out, layout, rows.collect())
 }
 
 async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
     let all = all(session, None).await?;
     each(ids, async |id: &String| {
         let (machine, ListedSnapshot { found, .. }) = find(&all, id)?;
-        own_zone(session, machine, found).await?;
+
         let target = Target::new("/shoal/v1/snapshots/forget").with("snapshot", &found.name);
         session.client.post(&target, None).await?;
         let snapshot = found.name.clone();

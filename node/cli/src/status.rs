@@ -7,6 +7,7 @@ use shoal_client::error::CliError;
 use crate::{
     format::{colours, table::align, words::harmless},
     session::Session,
+    zone::ZoneArgs,
 };
 
 /// The exit status if there is an alarm.
@@ -18,6 +19,8 @@ pub(crate) struct StatusArgs {
     /// Format of the output
     #[arg(long, value_parser = ["table", "json"], default_value = "table")]
     format: String,
+    #[command(flatten)]
+    zone: ZoneArgs,
 }
 
 pub(crate) async fn fetch(session: &Session) -> Result<Status, CliError> {
@@ -29,7 +32,15 @@ pub(crate) async fn fetch(session: &Session) -> Result<Status, CliError> {
 }
 
 pub(crate) async fn run(session: &mut Session, args: &StatusArgs) -> Result<(), CliError> {
-    let status = fetch(session).await?;
+    let status = match &args.zone.zone {
+        Some(zone) => {
+            session
+                .client
+                .get(format!("/shoal/v1/status?zone={zone}"))
+                .await?
+        }
+        None => fetch(session).await?,
+    };
     match args.format == "json" {
         true => session.out.line(&serde_json::json!(status).to_string())?,
         false => session.out.data(screen(&status, session.out.has_colours))?,
@@ -97,7 +108,7 @@ fn screen(status: &Status, has_colours: bool) -> String {
         rows(
             &[&one.name, &one.state],
             &one.if_it_dies,
-            if one.state == "down" {
+            if matches!(one.state.as_str(), "down" | "offline") {
                 ""
             } else {
                 "no app stops"

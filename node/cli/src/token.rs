@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use shoal_api_types::objects::{NewToken, Token};
+use shoal_api_types::objects::{ListedToken, NewToken, Token};
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::{duration, values::WriteArgs};
 
@@ -29,11 +29,12 @@ const LAYOUT: Layout = Layout {
         ("Uses", "USES"),
         ("Standing", "STANDING"),
         ("Zone", "ZONE"),
+        ("Role", "ROLE"),
     ],
     quiet: "ID",
 };
 const WITH_ZONES: Layout = Layout {
-    table: "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Used}}\t{{.Uses}}\t{{.Standing}}\t{{.Zone}}",
+    table: "{{.ID}}\t{{.CreatedAt}}\t{{.Expires}}\t{{.Used}}\t{{.Uses}}\t{{.Standing}}\t{{.Zone}}\t{{.Role}}",
     ..LAYOUT
 };
 
@@ -62,6 +63,9 @@ pub(crate) struct CreateArgs {
     /// Put the machines that join with this token into a zone
     #[arg(long, value_parser = shoal_scheduler::spec::zone::parse)]
     zone: Option<String>,
+    /// Make the machines workers, which run tasks but take no orders
+    #[arg(long)]
+    worker: bool,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -105,7 +109,8 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
     let target = Target::new(PATH)
         .with("ttl", args.ttl.0.map_or(0, |span| span.as_secs()))
         .with("uses", args.uses)
-        .maybe("zone", args.zone)
+        .maybe("zone", args.zone.as_ref())
+        .maybe("worker", args.worker.then_some(true))
         .concern(args.write);
     let answer = session.client.post(&target, None).await?;
     let token = &answer.read::<NewToken>()?.token;
@@ -114,14 +119,32 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
             "the agent's answer does not contain the token that it created; remove it with `shoal token rm`, and try again",
         ));
     }
+    // An older agent ignores the parameter.
+    if args.worker {
+        let (id, all) = (
+            answer.read::<NewToken>()?.id,
+            session.client.get::<Vec<ListedToken>>(PATH).await?,
+        );
+        if all
+            .iter()
+            .any(|one| Some(&one.token.id) == id.as_ref() && !one.worker)
+        {
+            return Err(CliError::failed(
+                "the agent is too old for --worker: upgrade it",
+            ));
+        }
+    }
     session.out.line(token)?;
+    if args.zone.is_some() && !args.worker {
+        session.out.note("warning: this token makes managers, and a stolen manager controls all zones. For a shop, add --worker")?;
+    }
     session.warn(&answer)
 }
 
 async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let tokens: Vec<Token> = session.client.get(PATH).await?;
+    let tokens: Vec<ListedToken> = session.client.get(PATH).await?;
     let now = (session.now)();
-    let rows = tokens.iter().map(|token| {
+    let rows = tokens.iter().map(|ListedToken { token, worker, .. }| {
         let uses = match token.uses.unwrap_or(0) {
             0 => "any".to_owned(),
             uses => uses.to_string(),
@@ -132,6 +155,10 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
             ("CreatedAt", human::ago(&token.created_at, now)),
             ("Expires", expiry(token, now)),
             ("Uses", uses),
+            (
+                "Role",
+                if *worker { "worker" } else { "manager" }.to_owned(),
+            ),
             ("Zone", token.zone.clone().unwrap_or_default()),
             (
                 "Standing",
@@ -141,7 +168,9 @@ async fn ls(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
         row.insert("Used".into(), token.used.into());
         row
     });
-    let has_zones = tokens.iter().any(|token| token.zone.is_some());
+    let has_zones = tokens
+        .iter()
+        .any(|one| one.token.zone.is_some() || one.worker);
     args.print(
         &mut session.out,
         if has_zones { &WITH_ZONES } else { &LAYOUT },

@@ -13,16 +13,19 @@ use super::{
     format::{json::indent, table::align, words::harmless},
     session::Session,
 };
+use crate::zone::{self, ZoneArgs};
 
 /// Options of `why`.
 #[derive(Args, Debug)]
 pub(crate) struct WhyArgs {
-    /// A service, or one of its slots, such as web or web.3
+    /// A service, or one of its slots, such as web, web.3 or till.1@shop-2
     #[arg(value_name = "SERVICE[.SLOT]")]
     subject: String,
     /// Format
     #[arg(long, value_enum, default_value_t = WhyFormat::Text)]
     format: WhyFormat,
+    #[command(flatten)]
+    zone: ZoneArgs,
 }
 
 /// Output formats of `why`.
@@ -37,20 +40,52 @@ enum WhyFormat {
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, mut args: WhyArgs) -> Result<(), CliError> {
     if let Some((subject, zone)) = args.subject.split_once('@') {
-        let own = Target::new("/nodes").segment(&crate::tasks::own_node(session).await?);
-        if crate::zone::of(&session.client.get(own).await?) != zone {
-            return Err(CliError::failed(harmless(&format!(
-                "each zone places its own tasks: type `shoal why {subject}` on a machine of {zone}"
-            ))));
-        }
-        args.subject = subject.to_owned();
+        (args.subject, args.zone.zone) = (subject.to_owned(), Some(zone.to_owned()));
     }
+    let (service, slot) = split_slot(&args.subject).unwrap_or((&args.subject, "1"));
+    // The slot of a global service names its zone already.
+    if args.zone.zone.is_none() && (args.format == WhyFormat::Json || slot.parse::<u64>().is_err())
+    {
+        return explain(session, &args, None).await;
+    }
+    let mut zones = zone::running(session, &[service.to_owned()])
+        .await
+        .unwrap_or_default();
+    zones.retain(|zone| {
+        args.zone
+            .zone
+            .as_ref()
+            .is_none_or(|name| *name == zone.name)
+    });
+    if zones.is_empty() {
+        return explain(session, &args, args.zone.zone.as_deref()).await;
+    }
+    for (at, zone) in zones.iter().enumerate() {
+        if at > 0 {
+            session.out.line("")?;
+        }
+        match zone.nodes_up {
+            0 => session.out.note(&harmless(&format!(
+                "zone {} is offline, and places its tasks by itself",
+                zone.name
+            )))?,
+            _ => explain(session, &args, Some(&zone.name)).await?,
+        }
+    }
+    Ok(())
+}
+
+async fn explain(
+    session: &mut Session,
+    args: &WhyArgs,
+    zone: Option<&str>,
+) -> Result<(), CliError> {
     let path = Target::new("/shoal/v1/why");
     let target = match split_slot(&args.subject) {
         Some((service, slot)) => path.segment(service).segment(slot),
         None => path.segment(&args.subject),
     };
-    let body = match session.client.get_bytes(&target).await {
+    let body = match session.client.get_bytes(target.maybe("zone", zone)).await {
         Ok(body) => body,
         Err(error) => return Err(explain_refusal(&session.client, &args.subject, error).await),
     };
@@ -70,11 +105,15 @@ pub(crate) async fn run(session: &mut Session, mut args: WhyArgs) -> Result<(), 
         if at > 0 {
             session.out.line("")?;
         }
-        session.out.data(render(slot))?;
+        let name = zone.map_or(slot.slot.clone(), |zone| format!("{}@{zone}", slot.slot));
+        session.out.data(render(&Why {
+            slot: name,
+            ..slot.clone()
+        }))?;
     }
     if let Some(first) = slots.first() {
         let slot = (!answer.is_array()).then_some(first.slot.as_str());
-        for failure in failures::fetch(session, &[first.service_id.as_str()], slot).await {
+        for failure in failures::fetch(session, &[first.service_id.as_str()], slot, zone).await {
             session
                 .out
                 .line(&format!("\n{}", failures::text(&failure)))?;

@@ -26,6 +26,46 @@ const LAYOUT: Layout = Layout {
     quiet: "Name",
 };
 
+/// The option of commands that can be about one zone.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct ZoneArgs {
+    /// The zone that is meant, such as one shop of a fleet
+    #[arg(long, value_parser = shoal_scheduler::spec::zone::parse)]
+    pub(crate) zone: Option<String>,
+}
+
+impl ZoneArgs {
+    /// The zone, if one is named. It must have a node.
+    pub(crate) async fn checked(&self, session: &Session) -> Result<Option<&str>, CliError> {
+        let Some(name) = &self.zone else {
+            return Ok(None);
+        };
+        match exists(session, name).await? {
+            true => Ok(Some(name)),
+            false => Err(CliError::failed(format!(
+                "zone {name} has no node: see shoal zone ls"
+            ))),
+        }
+    }
+}
+
+/// Whether a zone has a node.
+pub(crate) async fn exists(session: &Session, name: &str) -> Result<bool, CliError> {
+    let zones: Vec<Zone> = session.client.get(PATH).await?;
+    Ok(zones.iter().any(|zone| zone.name == name))
+}
+
+/// The zones that should run any of these services for each zone.
+pub(crate) async fn running(session: &Session, services: &[String]) -> Result<Vec<Zone>, CliError> {
+    let mut zones: Vec<Zone> = session.client.find(PATH).await?.unwrap_or_default();
+    zones.retain(|zone| {
+        zone.services
+            .iter()
+            .any(|one| one.wanted > 0 && services.contains(&one.name))
+    });
+    Ok(zones)
+}
+
 #[derive(Subcommand, Debug)]
 pub(crate) enum ZoneCommand {
     /// List zones, with their state and the traffic of their uplinks

@@ -53,7 +53,7 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
             json!(Restic(shared, &repository).create().await.map(drop)?)
         }
         Job::CreateBackup { repository } => {
-            json!(backups::creating::create(shared, &repository).await?)
+            json!(backups::creating::create(shared, &repository, &Default::default()).await?)
         }
         Job::ListBackups { repository } => {
             json!(backups::list(Restic(shared, &repository)).await?)
@@ -91,8 +91,52 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
 
 pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value, CopyFailure> {
     Ok(match job {
-        DataJob::CreateSnapshots { services, purpose } => {
-            json!(crate::requested_snapshots::create(shared, &services, purpose).await?)
+        DataJob::CreateSnapshots {
+            services,
+            purpose,
+            zone,
+        } => {
+            json!(
+                crate::requested_snapshots::create(shared, &services, purpose, zone.as_deref())
+                    .await?
+            )
+        }
+        DataJob::CreateFleetBackup {
+            repository,
+            zones,
+            rate,
+        } => {
+            json!(
+                backups::creating::create(
+                    shared,
+                    &repository,
+                    &backups::creating::Fleet { zones, rate }
+                )
+                .await?
+            )
+        }
+        DataJob::ListZones { repository } => {
+            json!(backups::zones(Restic(shared, &repository)).await?)
+        }
+        DataJob::LastBeforeRemoval { repository, zone } => {
+            json!(backups::last_before_removal(Restic(shared, &repository), &zone).await?)
+        }
+        DataJob::StageBackup {
+            repository,
+            snapshot,
+            node,
+            volume,
+            rate,
+        } => {
+            json!(
+                backups::staging::push(
+                    Restic(shared, &repository),
+                    &snapshot,
+                    (&node, volume),
+                    rate
+                )
+                .await?
+            )
         }
         DataJob::IsInFolder { anchor } => {
             let found = shared

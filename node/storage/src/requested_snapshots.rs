@@ -36,22 +36,46 @@ struct Part {
     state: Option<(Step, String)>,
 }
 
-fn parts(shared: &Shared) -> Vec<Part> {
+/// `zone`: see `DataJob::CreateSnapshots`.
+fn parts(shared: &Shared, zone: Option<&str>) -> Vec<Part> {
+    let data = shared.data.borrow().clone();
     let (view, overview) = (
         shared.view.borrow().clone(),
         shared.overview.borrow().clone(),
     );
     let mut all = Vec::<Part>::new();
-    for (home, part, care) in volumes::parts(&view, &mut Vec::new()) {
+    for (home, part, care) in volumes::parts(&view, &data, &mut Vec::new()) {
         let (volumes, Some((service, Some(number)))) = (part.names(), part.slots.first()) else {
             continue;
         };
+        let Some(first) = view.services.values().find(|one| one.spec.name == *service) else {
+            continue;
+        };
+        let is_wanted = match first.spec.is_per_zone() {
+            true => view.zone_of(home) == zone.unwrap_or(view.zone_of(view.this_node)),
+            false => zone.is_none() && shared.calls.is_manager(home),
+        };
+        if !is_wanted {
+            continue;
+        }
         let copied = overview.copied.iter().find(|one| {
             one.home == home.to_string() && volumes.iter().any(|name| one.volumes.contains(name))
         });
         let slot = copied.map_or_else(|| format!("{service}.{number}"), |one| one.name.clone());
         let services = Vec::from_iter(part.slots.into_iter().map(|(service, _)| service));
-        match all.iter_mut().find(|other| other.slot == slot) {
+        // Only its zone knows the name of data that stays together.
+        let is_together = |other: &Part| {
+            let mut specs = view
+                .services
+                .values()
+                .map(|one| &one.spec)
+                .filter(|spec| other.services.contains(&spec.name));
+            zone.is_some() && other.home == home && specs.any(|spec| spec.stays_with(&first.spec))
+        };
+        match all
+            .iter_mut()
+            .find(|other| other.slot == slot || is_together(other))
+        {
             Some(whole) => {
                 whole.services.extend(services);
                 whole.volumes.extend(volumes);
@@ -74,8 +98,9 @@ pub(crate) async fn create(
     shared: &Shared,
     services: &[String],
     purpose: Purpose,
+    zone: Option<&str>,
 ) -> Result<Vec<MadeSnapshot>, CopyFailure> {
-    let mut parts = parts(shared);
+    let mut parts = parts(shared, zone);
     parts.retain(|part| part.services.iter().any(|name| services.contains(name)));
     for Part {
         slot, home, state, ..
@@ -100,6 +125,9 @@ pub(crate) async fn create(
             )));
         }
     }
+    if zone.is_some() && !parts.is_empty() {
+        shared.create_key(zone).await?;
+    }
     let making = shared
         .meetings
         .hold(shared.me().to_string(), parts.len(), |index, seat| {
@@ -123,15 +151,21 @@ pub(crate) async fn create(
 
 pub(crate) async fn create_here(
     shared: &Shared,
-    wanted: Wanted,
+    mut wanted: Wanted,
 ) -> Result<MadeSnapshot, CopyFailure> {
     let slot = wanted.slot.clone();
-    let part = parts(shared)
+    let (service, _) = slot.rsplit_once('.').unwrap_or_default();
+    let own = parts(shared, None)
         .into_iter()
-        .find(|part| part.slot == slot && part.home == shared.me());
+        .filter(|part| part.home == shared.me());
+    let part = own
+        .filter(|part| part.slot == slot || part.services.iter().any(|one| one == service))
+        .min_by_key(|part| part.slot != slot);
     let part = part.ok_or_else(|| {
         CopyFailure::interruption(format!("the data of {slot} has just moved: try again"))
     })?;
+    let slot = part.slot.clone();
+    wanted.slot.clone_from(&slot);
     if part.state.is_some()
         && let Some(results) = next_copies(shared, &wanted).await
     {

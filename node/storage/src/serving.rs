@@ -59,6 +59,8 @@ impl Storage {
                 {
                     Ok(Request::Mount { volume })
                 }
+                // Only those who take part know the number of a meeting.
+                (Some(request @ Request::Meet { .. }), Ok(_)) => Ok(request),
                 (Some(request), Ok(_))
                     if request.is_about_backups()
                         && shared.is_locked()
@@ -151,7 +153,8 @@ async fn serve(
             Ok(Request::Rest {
                 folder,
                 authorization,
-            }) => snapshots::serve(shared, &folder, &authorization, send, &mut recv).await,
+                rate,
+            }) => snapshots::serve(shared, &folder, &authorization, rate, send, &mut recv).await,
             Ok(Request::Mount { volume }) => {
                 sharing::serve(shared, from, &volume, send, &mut recv).await
             }

@@ -45,6 +45,7 @@ pub(super) async fn run(shared: &Shared) {
         loop {
             sleep(FIRST_CHECK_AFTER).await;
             delete_mirrors(shared).await;
+            crate::backups::staging::remove_unused(shared).await;
             crate::snapshots::restoring::remove_abandoned(shared).await;
         }
     };

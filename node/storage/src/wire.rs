@@ -84,6 +84,9 @@ pub(super) enum Request {
     Rest {
         folder: Folder,
         authorization: String,
+        /// The most bytes per second that the node sends on this connection.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rate: Option<u64>,
     },
     /// Get one of the repositories for copies ready, and tell what it has. Answer: `Kept`.
     Kept { repository: String },
@@ -147,6 +150,13 @@ impl Request {
             Self::Job(job) => !matches!(
                 job,
                 Job::ListSnapshots { .. } | Job::LastBackup | Job::VerifyCopies { .. }
+            ),
+            Self::DataJob(job) => matches!(
+                job,
+                DataJob::CreateFleetBackup { .. }
+                    | DataJob::ListZones { .. }
+                    | DataJob::LastBeforeRemoval { .. }
+                    | DataJob::StageBackup { .. }
             ),
             Self::OpenSecret { .. } | Self::BackUp { .. } | Self::BackUpImage { .. } => true,
             _ => false,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::wire::{Answer, BucketLeaves, Differences, Query};
 use crate::{
-    observed::{Observed, Record},
+    observed::{KeptRecord, Observed, Record},
     registry::{BUCKETS, DigestTree, ENDORSED_MAX, Leaf, Registry, SignedBytes, WriteId},
 };
 
@@ -45,6 +45,30 @@ pub fn find_differences(
         observed: differing_buckets(observed.digests(), observed_buckets),
         members: Vec::new(),
         is_settled: false,
+    }
+}
+
+/// The digests of what one branch gets. An exchange with these in place of the whole ones leaves other zones out.
+pub(crate) struct ZoneDigests {
+    pub(crate) desired: DigestTree,
+    pub(crate) observed: DigestTree<KeptRecord>,
+}
+
+impl ZoneDigests {
+    pub(crate) fn comparison(&self, zone: &str) -> Query {
+        Query::CompareZone {
+            zone: zone.to_owned(),
+            desired: self.desired.buckets().to_vec(),
+            observed: self.observed.buckets().to_vec(),
+        }
+    }
+
+    pub(crate) fn differences(&self, desired: &[u64], observed: &[u64]) -> Differences {
+        Differences {
+            desired: differing_buckets(&self.desired, desired),
+            observed: differing_buckets(&self.observed, observed),
+            ..Differences::default()
+        }
     }
 }
 
@@ -102,8 +126,23 @@ impl Trade {
     /// Works out what to send and what to ask for, given the differences that the other peer found.
     #[must_use]
     pub fn of(registry: &Registry, observed: &Observed, differences: &Differences) -> Self {
-        let (push, want_writes) = sides(registry.digests(), &differences.desired);
-        let (push_records, want_records) = sides(observed.digests(), &differences.observed);
+        Self::within(None, registry, observed, differences)
+    }
+
+    pub(crate) fn within(
+        zone: Option<&ZoneDigests>,
+        registry: &Registry,
+        observed: &Observed,
+        differences: &Differences,
+    ) -> Self {
+        let (push, want_writes) = sides(
+            zone.map_or(registry.digests(), |zone| &zone.desired),
+            &differences.desired,
+        );
+        let (push_records, want_records) = sides(
+            zone.map_or(observed.digests(), |zone| &zone.observed),
+            &differences.observed,
+        );
         Self {
             writes: writes_of(registry, &push),
             records: records_of(observed, &push_records),

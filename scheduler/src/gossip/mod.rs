@@ -10,6 +10,7 @@ mod signal;
 mod wire;
 
 pub use appeal::{Appeal, Dot, RemovalProof, digest_of};
+pub(crate) use compare::ZoneDigests;
 pub use compare::{Trade, answer_trade, comparison, find_differences, may_be_cut};
 pub use envelope::Envelope;
 pub(crate) use envelope::Letter;

@@ -130,6 +130,15 @@ pub enum Query {
     },
     /// A question about leases on its way through a relay. The answer is an envelope, too.
     Relayed(Box<super::Envelope>),
+    /// Like `Compare`, but only for the entries and records that one branch gets.
+    CompareZone {
+        /// The name of that zone.
+        zone: String,
+        /// Bucket digests of the desired state.
+        desired: Vec<u64>,
+        /// Bucket digests of the observed state.
+        observed: Vec<u64>,
+    },
     /// A question of a newer version.
     Unknown,
 }
@@ -141,6 +150,7 @@ numbered!(enum Query {
     4 Lease(1 question),
     5 ZoneLease { 1 zone, 2 question },
     6 Relayed(1 envelope),
+    7 CompareZone { 1 zone, 2 desired, 3 observed },
 } else Unknown);
 
 /// Leaves of one bucket: (digest of the key, digest of its state).

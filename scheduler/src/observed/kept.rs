@@ -48,7 +48,7 @@ pub(crate) struct ReportedTasks {
 impl From<Record> for KeptRecord {
     fn from(record: Record) -> Self {
         let content = match record.topic {
-            Topic::TASKS => {
+            Topic::TASKS | Topic::ZONE_TASKS => {
                 read_tasks(&record).map_or_else(Content::UnreadableTasks, Content::Tasks)
             }
             Topic::CONFIRMED => {
@@ -75,6 +75,15 @@ impl KeptRecord {
     #[must_use]
     pub fn record(&self) -> &Record {
         &self.0.record
+    }
+
+    /// Its leaf if all zones get it, and otherwise 0.
+    pub(super) fn common_leaf(&self) -> u64 {
+        if self.record().topic.is_of_zone() {
+            0
+        } else {
+            self.0.digests.1
+        }
     }
 
     pub(crate) fn content(&self) -> &Content {

@@ -4,6 +4,7 @@
 //! A record with a later (incarnation, sequence) replaces an earlier one, so records merge in any order without clocks.
 
 mod data;
+mod fleet;
 pub(crate) mod kept;
 mod moves;
 mod signed;
@@ -20,7 +21,7 @@ pub use signed::{PlainVerifier, Verifier};
 pub use status::{
     Confirmation, GUESTS_MAX, Guest, PORTS_MAX, Phase, PortTrouble, REFUSALS_MAX, Refusal, Status,
 };
-pub(crate) use zone::ZoneReport;
+pub(crate) use zone::{Turn, ZoneReport};
 
 use crate::registry::DigestTree;
 
@@ -60,6 +61,28 @@ impl Topic {
     pub const FLOATING: Self = Self(9);
     /// A node's health, and the last copies of the data that it gives up.
     pub const DATA: Self = Self(10);
+    /// Like [`Self::TASKS`], which then lacks the tasks of services for each zone. This record has all tasks.
+    pub const ZONE_TASKS: Self = Self(11);
+    /// The same for [`Self::REFUSALS`].
+    pub const ZONE_REFUSALS: Self = Self(12);
+    /// A list of [`Refusal`]: the slots of services for each zone that no node of the zone can run. One node reports them.
+    pub const ZONE_PENDING: Self = Self(13);
+
+    /// What the machine and its tasks use, in the driver's format. No decision depends on it.
+    pub const ZONE_USAGE: Self = Self(14);
+
+    const OF_ZONE: [Self; 4] = [
+        Self::ZONE_TASKS,
+        Self::ZONE_REFUSALS,
+        Self::ZONE_PENDING,
+        Self::ZONE_USAGE,
+    ];
+
+    /// Whether branches get only their own records on this topic.
+    #[must_use]
+    pub fn is_of_zone(self) -> bool {
+        Self::OF_ZONE.contains(&self)
+    }
 }
 
 /// A node's report about one topic.
@@ -125,6 +148,8 @@ impl Record {
 pub struct Observed {
     records: OrdMap<(NodeId, Topic), KeptRecord>,
     digests: DigestTree<KeptRecord>,
+    /// The XOR of the leaves of the records that all zones get.
+    common: u64,
 }
 
 impl Observed {
@@ -152,7 +177,10 @@ impl Observed {
         }
         let name = (kept.record().node, kept.record().topic);
         self.digests.insert(kept.clone());
-        if self.records.insert(name, kept).is_none() {
+        self.common ^= kept.common_leaf();
+        if let Some(replaced) = self.records.insert(name, kept) {
+            self.common ^= replaced.common_leaf();
+        } else {
             let surplus: Vec<Topic> = self.topics_of(&name.0).skip(TOPICS_MAX).collect();
             for topic in surplus {
                 self.drop_record((name.0, topic));
@@ -167,16 +195,12 @@ impl Observed {
         self.records.range(topics).map(|((_, topic), _)| *topic)
     }
 
-    pub(crate) fn zone_report(&self, node: &NodeId) -> Option<&ZoneReport> {
-        match self.records.get(&(*node, Topic::ZONE))?.content() {
-            Content::Zone(report) => Some(report),
-            _ => None,
-        }
-    }
-
     fn drop_record(&mut self, name: (NodeId, Topic)) {
         let digest = digest_of(&name.0, name.1);
-        self.records.remove(&name);
+        self.common ^= self
+            .records
+            .remove(&name)
+            .map_or(0, |kept| kept.common_leaf());
         self.digests.remove(digest);
     }
 

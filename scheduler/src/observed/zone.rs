@@ -2,7 +2,8 @@
 
 use shoal_membership::{Addresses, NodeId, numbered};
 
-use crate::lease::Voters;
+use super::Refusal;
+use crate::{lease::Voters, task::ServiceId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ZoneReport {
@@ -23,11 +24,26 @@ pub(crate) struct ZoneReport {
     pub(crate) uplink_bytes: u64,
     /// The zone that `missing` and the voters belong to.
     pub(crate) zone: String,
-    /// Slots of services for each zone that no node of the zone can run, with the reason. One node of a zone reports them.
-    pub(crate) pending: Vec<super::Refusal>,
+    /// In place of [`Topic::ZONE_PENDING`], while a node's version lacks that topic.
+    pub(crate) pending: Vec<Refusal>,
+    /// Like `root`, for the entries that belong to no zone.
+    pub(crate) common_root: u64,
+    /// From a manager of the head office: the updates that branches may begin.
+    pub(crate) turns: Vec<Turn>,
 }
 
-numbered!(ZoneReport { 1 addresses, 2 hubs, 3 lost, 4 missing, 5 voter, 6 voters, 7 root, 8 uplink_bytes, 9 zone, 10 pending });
+numbered!(ZoneReport { 1 addresses, 2 hubs, 3 lost, 4 missing, 5 voter, 6 voters, 7 root, 8 uplink_bytes, 9 zone, 10 pending, 11 common_root, 12 turns });
+
+/// The zones whose turn it is in an update or a rollback.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Turn {
+    pub(crate) service: ServiceId,
+    pub(crate) update: u64,
+    pub(crate) template: u64,
+    pub(crate) zones: Vec<String>,
+}
+
+numbered!(Turn { 1 service required, 2 update, 3 template, 4 zones });
 
 impl ZoneReport {
     pub(crate) const HUBS_MAX: usize = 2;

@@ -73,6 +73,11 @@ impl Timing {
             tombstone_age: seconds(3600),
         }
     }
+
+    /// How long a node waits for news that may be on its way. By then, a sync has begun if a rumour was lost.
+    pub(crate) fn wait_for_news(&self) -> Duration {
+        self.sync_delay.saturating_mul(2)
+    }
 }
 
 /// The identity and the settings of a node.

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     gossip::{
-        Answer, Appeal, Differences, Query, RemovalProof, Rumour, Trade, answer_trade,
+        Answer, Appeal, Differences, Query, RemovalProof, Rumour, Trade, ZoneDigests, answer_trade,
         find_differences, open_message, seal_message,
     },
     registry::{SignedBytes, kind},
@@ -73,6 +73,17 @@ impl Peer {
                 }
                 Some(Answer::Differences(found))
             }
+            Query::CompareZone {
+                zone,
+                desired,
+                observed,
+            } => Some(Answer::Differences(Differences {
+                is_settled: self.known.life.is_settled,
+                ..self
+                    .known
+                    .digests_for(&zone)
+                    .differences(&desired, &observed)
+            })),
             Query::Trade {
                 writes,
                 records,
@@ -259,7 +270,13 @@ impl Peer {
             &self.known.clock,
             &differences.members,
         );
-        let trade = Trade::of(
+        let scope: Option<ZoneDigests> = self
+            .sync
+            .scopes
+            .get(&peer)
+            .map(|zone| self.known.digests_for(zone));
+        let trade = Trade::within(
+            scope.as_ref(),
             &self.known.desired.registry,
             &self.known.nodes.observed,
             &differences,
@@ -347,7 +364,7 @@ impl Peer {
         });
         let mut is_complete = wanted.as_ref().is_some_and(|wanted| wanted.is_settled);
         let compared = self.sync.under_way.get(&peer).map(|(_, ours)| ours.desired);
-        let mut is_as_compared = compared == Some(self.known.desired.registry.digests().root());
+        let mut is_as_compared = compared == Some(self.known.desired.root_for(&peer));
         let writes = returning::admissible(&self.known.desired, &peer, writes);
         let was_returning = self.known.desired.is_returning();
         let taken = self.take_writes_after_refusals(&peer, &refused, writes);
@@ -407,12 +424,17 @@ impl Peer {
             .push_back(Effect::Judged { ticket, verdict });
     }
 
-    /// Processes the admissions among the writes of an unknown node.
+    /// Processes the admissions among the writes of an unknown node, and what shows that their authors may admit.
     fn take_admissions(&mut self, mut writes: Vec<SignedBytes>) {
         writes.truncate(VOUCHERS_MAX);
         writes.retain(|bytes| {
             let kind = bytes.clone().open().map(|signed| signed.write.key.kind);
-            kind.is_ok_and(|kind| kind == kind::MEMBER)
+            kind.is_ok_and(|kind| {
+                matches!(
+                    kind.as_str(),
+                    kind::MEMBER | kind::PROMOTION | kind::ENDORSEMENT
+                )
+            })
         });
         let refused = self.take_writes(writes).refused_count;
         tracing::debug!(refused, "an unknown node has shown its admission");

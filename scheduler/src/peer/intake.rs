@@ -71,6 +71,7 @@ impl Peer {
             return;
         }
         let members = self.known.desired.catalog.roster().len();
+        let zone = self.known.desired.zone().to_owned();
         let touched = self
             .known
             .desired
@@ -96,6 +97,11 @@ impl Peer {
         if touched.zones {
             distant::zones_changed(&mut self.known);
             self.known.sort_reports_by_zone();
+            self.out.publisher.zones_changed();
+        }
+        if zone != self.known.desired.zone() {
+            self.known.desired.entered_zone_at = Some(self.known.clock.now.monotonic);
+            self.running.forget_runs_of_zone(&self.known.desired);
         }
         if touched.purges {
             self.apply_purges();
@@ -111,6 +117,7 @@ impl Peer {
         }
         if changed.iter().any(Key::says_whom_to_trust) {
             endorsing::authority_changed(&self.known.desired, &mut self.out);
+            self.known.nodes.uplinks.is_stale |= self.known.desired.catalog.is_fleet();
             self.known.all_running_slots_changed();
         }
     }
@@ -379,7 +386,7 @@ impl Peer {
             .start_request(&self.known.desired, &self.known.clock)
         {
             self.apply_written(written);
-            self.out.flush_rumours(&self.known.nodes);
+            self.out.flush_rumours(&self.known);
         }
     }
 

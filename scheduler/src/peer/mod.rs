@@ -22,13 +22,14 @@
 //! arguments, so each part can be read and tested without a [`Peer`]. A function that needs only one or two pieces of
 //! the knowledge takes these instead, for example the desired state and the clock.
 //!
-//! Five files connect the parts, as `impl Peer`: this one, `polling.rs` (lets the parts react to an input), `intake.rs`
-//! (processes new writes and records), `exchange.rs` (questions, answers and rumours) and `reading.rs` (methods for
+//! These files connect the parts, as `impl Peer`: this one, `polling.rs` (lets the parts react to an input), `intake.rs`
+//! (processes new writes and records), `exchange.rs` (questions, answers and rumours), and `reading.rs` and `fleet.rs` (methods for
 //! the drivers).
 
 mod config;
 mod effect;
 mod exchange;
+mod fleet;
 mod floating;
 mod input;
 mod intake;
@@ -97,6 +98,7 @@ pub struct Peer {
     leases: Chains,
     /// The revision of the knowledge that the last view shows.
     view_based_on: Option<u64>,
+    other_zones: viewing::other_zones::OtherZones,
 }
 
 impl Peer {
@@ -178,6 +180,7 @@ impl Peer {
             },
             leases,
             view_based_on: None,
+            other_zones: Default::default(),
         }
     }
 
@@ -190,6 +193,7 @@ impl Peer {
             );
         }
         self.registry_changed(&read.changed);
+        self.known.desired.entered_zone_at = None;
         self.trust_changed();
         let catalog = &self.known.desired.catalog;
         let shares_services = catalog.roster().len() > 1 && !catalog.services().is_empty();
@@ -247,6 +251,18 @@ impl Peer {
                 concern,
             },
         );
+    }
+
+    /// Like [`Self::submit`] for an [`Input::Join`]. If the machine becomes a worker, it begins with this availability.
+    pub fn admit(&mut self, join: Input, wanted: crate::spec::Availability) {
+        let Some(mut request) = WriteRequest::of(join) else {
+            return;
+        };
+        if let WriteRequest::Join { availability, .. } = &mut request {
+            *availability = wanted;
+        }
+        self.known.life.idle_until = None;
+        self.out.request_write(&self.known.desired, request);
     }
 
     fn take(&mut self, input: Input) {
@@ -341,10 +357,14 @@ impl Peer {
     /// Tells all nodes what the driver has found out about copies and backups: see
     /// [`DATA_REPORT`](crate::registry::kind::DATA_REPORT). The next input writes it.
     pub fn report_data(&mut self, payload: Vec<u8>) {
-        let key = crate::registry::Key::system(
+        let desired = &self.known.desired;
+        let mut key = crate::registry::Key::system(
             crate::registry::kind::DATA_REPORT,
             self.known.me().to_string(),
         );
+        if desired.is_demoted() && !desired.catalog.per_zone().is_empty() {
+            key = knowledge::desired::zones::own_key(desired, &key);
+        }
         self.known.life.idle_until = None;
         self.out
             .record_fact(&self.known.desired, key, Some(payload));

@@ -87,7 +87,7 @@ impl Peer {
         super::members::introducing::enter_zone(&mut self.known, &mut self.out);
         self.members.linking.poll(&mut self.known, &mut self.out);
         if self.members.distant.poll(&mut self.known, &mut self.out) {
-            self.members.linking.review(&self.known);
+            self.members.linking.review(&mut self.known);
         }
         self.give_up_calls();
         self.poll_return();
@@ -106,7 +106,7 @@ impl Peer {
         self.leases
             .poll(&mut self.known, &mut self.out, &mut self.calls);
         self.out.poll_publishing(&mut self.known);
-        self.out.flush_rumours(&self.known.nodes);
+        self.out.flush_rumours(&self.known);
         self.sync
             .poll(&mut self.known, &mut self.out, &mut self.calls);
         self.purging.poll(&self.known, &mut self.out);

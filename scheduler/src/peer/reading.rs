@@ -8,7 +8,6 @@ use std::{
 
 use shoal_membership::{Membership, NodeId, PublicKey};
 
-use super::knowledge::desired::zones::zone_in;
 use super::{
     Peer, Queue, Snapshot,
     knowledge::desired::files::File,
@@ -100,32 +99,6 @@ impl Peer {
         self.known.desired.catalog.zone_of(node)
     }
 
-    /// The state of each zone.
-    #[must_use]
-    pub fn zones(&self) -> Vec<crate::view::ZoneView> {
-        let mut zones = viewing::zones::all(&self.known);
-        for zone in &mut zones {
-            zone.voters = super::leases::voters_of_zone(&self.known, &zone.name);
-        }
-        zones
-    }
-
-    /// The zones of the join tokens that have one, by the tokens' ids.
-    #[must_use]
-    pub fn token_zones(&self) -> std::collections::BTreeMap<String, String> {
-        let tokens = self
-            .registry()
-            .of_kind("default", crate::registry::kind::TOKEN);
-        tokens
-            .filter_map(|(key, _, written)| {
-                Some((
-                    key.name.clone(),
-                    zone_in(written.write.payload.as_deref()?)?,
-                ))
-            })
-            .collect()
-    }
-
     /// This node's state as a voter of its zone. The driver stores it with each `Effect::Keep`, in the same write. If it does not,
     /// the node is a new voter of its zone at each start.
     #[must_use]
@@ -201,7 +174,16 @@ impl Peer {
                 .keys()
                 .any(is_among)
         };
-        let lost: Vec<&File> = secrets.filter(is_lost).collect();
+        // A task needs the value of its zone, and nothing of the secret that its service names.
+        let lost = secrets
+            .filter(is_lost)
+            .filter(|file| !file.record.spec.is_per_zone());
+        let lost = Vec::from_iter(lost.map(|file| {
+            match self.known.desired.catalog.files().placeholder_of(file) {
+                Some((named, zone)) if zone == self.known.desired.zone() => named,
+                _ => file,
+            }
+        }));
         let services = self.known.desired.catalog.services().iter();
         let services = services.filter(move |(_, service)| {
             let is_lost = lost
@@ -357,6 +339,10 @@ impl Peer {
     /// The whole cluster, as this node sees it.
     pub fn view(&mut self) -> Arc<ClusterView> {
         self.view_based_on = Some(self.known.revision_for_view());
-        Arc::new(viewing::whole::view(&mut self.known, &self.members.tokens))
+        Arc::new(viewing::whole::view(
+            &mut self.known,
+            &self.members.tokens,
+            &mut self.other_zones,
+        ))
     }
 }

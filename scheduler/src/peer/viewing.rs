@@ -2,6 +2,7 @@
 
 pub(super) mod addresses;
 mod copies;
+pub(super) mod other_zones;
 pub(super) mod recovery;
 mod warnings;
 pub(super) mod whole;
@@ -21,9 +22,10 @@ use super::{
     orders::volume::moving,
 };
 use crate::{
+    observed::PortTrouble,
     payload::NetworkRecord,
     peer::knowledge::{Clock, Desired, Placing},
-    spec::{FileKind, NodeSpec, PortConfig},
+    spec::{FileKind, NodeSpec, PortConfig, Protocol},
     task::{FileId, NetworkId, ServiceId, Slot},
     view::{
         Clients, FileView, HeldBack, JobView, NetworkView, NodeStatus, NodeView, PendingSlot,
@@ -40,6 +42,16 @@ pub(super) fn node_view(known: &Knowledge, id: &NodeId, node: &Node) -> NodeView
     };
     let facts = node.facts.harmless();
     let mut port_troubles = known.nodes.port_troubles_of(&known.clock, id);
+    let data = known.nodes.data_of(&known.clock, id);
+    if data.has_bad_disk && !port_troubles.iter().any(PortTrouble::is_of_disk) {
+        port_troubles.push(PortTrouble {
+            port: 0,
+            protocol: Protocol::Tcp,
+            words: data.sickness,
+            site: String::new(),
+            network: None,
+        });
+    }
     for trouble in &mut port_troubles {
         trouble.words = harmless(&trouble.words);
         trouble.site = harmless(&trouble.site);
@@ -199,13 +211,7 @@ pub(super) fn service_view(
         template: service.template,
         previous_template: service.previous.as_ref().map(|previous| previous.template),
         update_id: service.update,
-        job: service.job.as_ref().map(|job| JobView {
-            iteration: service.record.job_iteration,
-            completed: service.timetable.as_ref().map_or(job.completed(), |one| {
-                one.slots_that_ran() * u64::from(one.has_succeeded())
-            }),
-            failed: job.failed,
-        }),
+        job: job_view(service),
         update: service.status.clone(),
         created_at: clock.shown(Duration::from_millis(service.record.created_at)),
         recorded_at: Duration::from_millis(service.record.created_at),
@@ -213,6 +219,16 @@ pub(super) fn service_view(
         desired_tasks: desired_tasks(placing, service),
         conflicts: service.conflicts.clone(),
     }
+}
+
+fn job_view(service: &Service) -> Option<JobView> {
+    service.job.as_ref().map(|job| JobView {
+        iteration: service.record.job_iteration,
+        completed: service.timetable.as_ref().map_or(job.completed(), |one| {
+            one.slots_that_ran() * u64::from(one.has_succeeded())
+        }),
+        failed: job.failed,
+    })
 }
 
 /// See [`ServiceView::desired_tasks`].
@@ -242,7 +258,7 @@ mod tests {
         payload::{JobRecord, json},
         peer::{
             Knowledge,
-            knowledge::desired::service::job_key,
+            knowledge::desired::runs::job_key,
             samples::{at, knowledge, put, secret, web},
         },
         placement::{Owners, Plan},

@@ -69,10 +69,29 @@ impl Authority {
                     return false;
                 };
                 let lists = self.resignations.entry(demotion.to_owned()).or_default();
-                lists.insert((write.author, write.dot()), listed).is_none()
+                // No write has the number 0, which stands for the admission of a worker.
+                write.dot() > 0 && lists.insert((write.author, write.dot()), listed).is_none()
             }
             _ => false,
         }
+    }
+
+    /// The admission of a worker counts as its demotion, and as its resignation: it has never been allowed to sign either.
+    /// No entry can have this name, because no node demotes itself.
+    pub(super) fn joined_as_worker(&mut self, node: NodeId) {
+        let name = format!("{node}.{node}.{:016x}", 0);
+        let lists = self.resignations.entry(name.clone()).or_default();
+        lists.insert(
+            (
+                Actor {
+                    node,
+                    generation: 0,
+                },
+                0,
+            ),
+            Vec::new(),
+        );
+        self.demotions.insert(name, node);
     }
 
     pub(super) fn founded_by(&mut self, founder: NodeId) {

@@ -91,8 +91,9 @@ pub mod kind {
     pub const WITNESS: &str = "witness";
     /// The quota of a namespace. Name: the namespace.
     pub const QUOTA: &str = "quota";
-    /// A volume home or a copy of a service that runs in each zone. Name: the zone, the kind and the name that the entry of
-    /// another service would have, and the id of the node that wrote it, with dots between them.
+    /// A volume home, a copy or finished runs of a service that runs in each zone, or a worker's report about data. It is never
+    /// removed, and branches don't get those of other zones. Name: the zone, the kind and the name that the entry would have
+    /// otherwise, and the id of the node that wrote it, with dots between them.
     pub const ZONE_DATA: &str = "zone-data";
     /// The first voters of a zone. Name: the zone.
     pub const ZONE_VOTERS: &str = "zone-voters";
@@ -117,6 +118,12 @@ impl Key {
             kind: kind.into(),
             name: name.into(),
         }
+    }
+
+    /// The zone to which the entry belongs. `None`: all nodes hold it.
+    #[must_use]
+    pub fn zone(&self) -> Option<&str> {
+        (self.kind == kind::ZONE_DATA).then(|| self.name.split('.').next())?
     }
 
     /// Whether no part is empty or too long.

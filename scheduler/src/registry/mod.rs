@@ -1,5 +1,5 @@
 //! The registry: the desired state of the cluster. It is a map of multi-value registers, and every
-//! node holds all of it.
+//! node holds all of it, except the entries of other zones: see `zones.rs`.
 //!
 //! Each entry merges independently of the others. The registry reads no clock, and uses no disk or network. This node's
 //! own writes must be on the disk before they are sent. So the caller gets a new write from `prepare`, stores it, and
@@ -25,8 +25,10 @@ mod refused;
 mod shares;
 mod signed;
 mod stamp;
+mod terms;
 mod trust;
 mod writing;
+mod zones;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,6 +58,7 @@ use shoal_membership::{
 };
 pub use signed::{Actor, BadWrite, FORMAT, Signed, SignedBytes, WRITE_BYTES_MAX, Write, WriteId};
 pub use stamp::{HybridClock, Stamp};
+pub use terms::JoinTerms;
 pub use trust::Trust;
 
 #[allow(deprecated, reason = "released paths")]
@@ -90,6 +93,7 @@ pub struct Registry {
     entries: OrdMap<Key, Entry>,
     keys_by_digest: OrdMap<u64, Key>,
     digests: DigestTree,
+    sums: zones::Sums,
     /// Entries with a tombstone among their siblings.
     tombstones: OrdSet<Key>,
     trust: Trust,
@@ -130,6 +134,7 @@ impl Registry {
             entries: OrdMap::new(),
             keys_by_digest: OrdMap::new(),
             digests: DigestTree::default(),
+            sums: zones::Sums::default(),
             tombstones: OrdSet::new(),
             trust: Trust::default(),
             purged: BTreeSet::new(),
@@ -324,13 +329,17 @@ impl Registry {
     /// Updates the digests of an entry, and drops the entry if it is empty.
     fn refresh(&mut self, key: &Key) {
         let digest = key.digest();
+        self.sums
+            .toggle(key, self.digests.leaf(digest).unwrap_or(0));
         match self.entries.get(key) {
             Some(entry) if !entry.is_empty() => {
                 if bugs::is_planted(PlantedBug::DigestWithoutTombstones) && self.read(key).is_none()
                 {
                     return self.digests.remove(digest);
                 }
-                self.digests.set(digest, entry.leaf(key));
+                let leaf = entry.leaf(key);
+                self.digests.set(digest, leaf);
+                self.sums.toggle(key, leaf);
                 if !self.keys_by_digest.contains_key(&digest) {
                     self.keys_by_digest.insert(digest, key.clone());
                 }

@@ -182,12 +182,15 @@ impl Registry {
         differing
     }
 
-    /// Whether a write can be outdated at all. Entries that decide which nodes are trusted are never purged, and purges
+    /// Whether a write can be outdated at all. Entries that decide which nodes are trusted, or belong to a zone, are never purged, and purges
     /// replace each other. A tombstone that comes back does no harm. A node that purged a tombstone may even need it
     /// again, if others refuse its purge.
     fn may_be_outdated(&self, signed: &Signed) -> bool {
         let (key, payload) = (&signed.write.key, &signed.write.payload);
-        let is_kept = key.says_whom_to_trust() || key.kind == kind::PURGE || payload.is_none();
+        let is_kept = key.says_whom_to_trust()
+            || key.zone().is_some()
+            || key.kind == kind::PURGE
+            || payload.is_none();
         !is_kept
             && !self.is_beyond_purges(&signed.write)
             && !bugs::is_planted(PlantedBug::OldDiskBelieved)

@@ -205,8 +205,9 @@ impl Registry {
             may(write, self.grants())?;
         }
         self.notice_own_dots(signed);
-        // Ignore the stamps of demoted nodes. A stamp in the far future would push the times of all later writes.
-        if !self.trust.is_demoted(&author) {
+        // Ignore the stamps of demoted nodes, and those about a zone's data, which follow theirs. A stamp in the far future
+        // would push the times of all later writes.
+        if !self.trust.is_demoted(&author) && write.key.zone().is_none() {
             self.clock.hear(write.stamp);
         }
         Ok(self.take_in(signed.clone()))

@@ -231,6 +231,11 @@ impl Trust {
         {
             self.authority.founded_by(key.node_id());
         }
+        if let Some(admission) = admission
+            && super::JoinTerms::of(admission, write.payload.as_deref()).is_worker
+        {
+            self.authority.joined_as_worker(admission.key.node_id());
+        }
         let is_news = self.authority.learn(write);
         let changes_members = matches!(write.key.kind.as_str(), kind::MEMBER | kind::REVOCATION);
         if is_news || (changes_members && self.authority.is_in_use()) {

@@ -35,13 +35,16 @@ impl Registry {
         let seen = clock.get(&self.author).copied().unwrap_or(0);
         *number = (*number).max(seen).saturating_add(1);
         clock.insert(self.author, *number);
+        let least = key
+            .zone()
+            .and_then(|zone| self.next_stamp_in(zone, *number));
         Write {
             format: FORMAT,
             cluster: self.cluster,
             key,
             author: self.author,
             clock,
-            stamp: self.clock.tick(wall),
+            stamp: self.clock.tick(wall).max(least.unwrap_or_default()),
             payload,
             note: None,
             unknown: Unknown::default(),

@@ -47,3 +47,26 @@ pub enum Availability {
     /// It takes no tasks, and its tasks move to other nodes.
     Drain,
 }
+
+impl NodeSpec {
+    /// The label with a node's name in the DNS, and an optional port. Nodes that have lost the node look it up.
+    pub const DNS_LABEL: &'static str = "shoal.dns";
+
+    /// The name and the port in [`Self::DNS_LABEL`]. `None`: there is no such label, or it is not valid.
+    #[must_use]
+    pub fn dns_name(&self) -> Option<(&str, Option<u16>)> {
+        let text = self.labels.get(Self::DNS_LABEL)?;
+        let (name, port) = match text.split_once(':') {
+            Some((name, port)) => (name, Some(port.parse().ok().filter(|port| *port > 0)?)),
+            None => (text.as_str(), None),
+        };
+        let is_label = |label: &str| {
+            (1..=63).contains(&label.len())
+                && label
+                    .bytes()
+                    .all(|one| one.is_ascii_alphanumeric() || b"-_".contains(&one))
+        };
+        let mut labels = name.strip_suffix('.').unwrap_or(name).split('.');
+        (name.len() <= 254 && labels.all(is_label)).then_some((name, port))
+    }
+}

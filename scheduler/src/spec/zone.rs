@@ -10,6 +10,8 @@ pub const LABEL: &str = "shoal.zone";
 pub const DEFAULT: &str = "default";
 /// The feature level that all nodes of a cluster with zones need.
 pub const LEVEL: u32 = 3;
+/// The feature level that has tokens for workers, jobs and secrets for each zone, and news that stay in their zone.
+pub const FLEET_LEVEL: u32 = 4;
 const NAME_BYTES_MAX: usize = 40;
 const AT_ONCE: usize = 3;
 
@@ -58,6 +60,24 @@ pub fn of(labels: &BTreeMap<String, String>) -> &str {
         .map_or(DEFAULT, String::as_str)
 }
 
+/// A zone that hears all others: `default` if it has a node, and else that of the oldest node. Each node comes with the time
+/// of its admission.
+pub(crate) fn main<'a>(nodes: impl Iterator<Item = (std::time::Duration, &'a str)>) -> &'a str {
+    nodes
+        .min_by_key(|(at, zone)| (*zone != DEFAULT, *at))
+        .map_or(DEFAULT, |(_, zone)| zone)
+}
+
+impl super::FileSpec {
+    /// Whether this secret or config only stands for others: a task gets `NAME.ZONE` in its place.
+    #[must_use]
+    pub fn is_per_zone(&self) -> bool {
+        self.labels
+            .get(ServiceSpec::PER_LABEL)
+            .is_some_and(|value| value == "zone")
+    }
+}
+
 impl NodeSpec {
     /// The node's zone.
     #[must_use]
@@ -103,7 +123,6 @@ impl ServiceSpec {
 
     pub(super) fn check_zones(&self) -> Result<(), SpecError> {
         self.read_label(Self::PER_LABEL, |value| match value {
-"zone" if self.mode.is_job() => Err("a job can't run for each zone. Use a global job with a constraint".to_owned()),
 "zone" if self.container().mounts.iter().any(super::Mount::is_shared) => Err("a shared volume is on one machine, which other zones can't always reach. Use a volume with copies".to_owned()),
 "zone" | "cluster" => Ok(()),
 _ => Err("use zone or cluster".to_owned()), })?;

@@ -1,4 +1,4 @@
-//! The order in which zones get an update. Like the order of slots, each node works it out from what all nodes report.
+//! The order in which zones get an update. Each node that hears all zones works it out from their reports.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -35,23 +35,26 @@ impl ZoneSeen {
     }
 }
 
-/// Whether it is a zone's turn. All wait for the first zones. Later, unreachable zones are skipped.
-pub(crate) fn is_open(
+/// The zones whose turn has come after the first zones. All wait for those. Later, unreachable zones are skipped.
+pub(crate) fn next<'a>(
     spec: &ServiceSpec,
-    zones: &BTreeMap<&str, ZoneSeen>,
-    own: &str,
+    zones: &BTreeMap<&'a str, ZoneSeen>,
     is_done: impl Fn(&ZoneSeen) -> bool,
-) -> bool {
-    if zones.get(own).is_none_or(|seen| seen.is_touched)
-        || spec.first_zones().any(|name| name == own)
-    {
-        return true;
-    }
-    let before = zones
-        .range(..own)
-        .filter(|(_, seen)| seen.is_reachable && !is_done(seen));
-    spec.first_zones()
+) -> Vec<&'a str> {
+    if !spec
+        .first_zones()
         .filter_map(|name| zones.get(name))
         .all(&is_done)
-        && before.count() < spec.zones_at_once()
+    {
+        return Vec::new();
+    }
+    let (mut next, mut free) = (Vec::new(), spec.zones_at_once());
+    for (name, seen) in zones {
+        next.push(*name);
+        free -= usize::from(seen.is_reachable && !is_done(seen));
+        if free == 0 {
+            break;
+        }
+    }
+    next
 }

@@ -22,6 +22,8 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 pub enum Trouble {
     /// The node is down.
     Down(NodeId),
+    /// No node of its zone can be reached.
+    Offline(NodeId),
     /// Its container engine does not answer.
     Engine(NodeId),
     /// The slot has no node, or its task lacks a lease, a secret or a config, for this reason.
@@ -33,10 +35,16 @@ impl ClusterView {
     #[must_use]
     pub fn troubles(&self, now: Duration) -> Vec<Trouble> {
         let mut all = Vec::new();
+        let ready = self
+            .nodes
+            .values()
+            .filter(|node| node.status == NodeStatus::Ready || node.id == self.this_node);
+        let online = std::collections::BTreeSet::from_iter(ready.map(|node| node.spec.zone()));
         for node in self.nodes.values().filter(|node| !node.has_left) {
             // A node that has only just joined has no name yet.
             let is_down = node.status == NodeStatus::Down && !node.hostname.is_empty();
             all.extend(is_down.then_some(Trouble::Down(node.id)));
+            all.extend((!online.contains(node.spec.zone())).then_some(Trouble::Offline(node.id)));
             all.extend(
                 node.facts
                     .has_lost_engine()

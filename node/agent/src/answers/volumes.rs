@@ -17,20 +17,19 @@ use shoal_scheduler::{
 /// A slot's volume on a node: the id of the node, the name of the volume, and the slot.
 type Place = (String, String, String);
 
-/// The volumes.
-pub(crate) fn answer(
+/// The volumes. `zones`: for each zone, its volumes and its moves.
+pub(crate) fn answer<'a>(
     view: &ClusterView,
     registry: &Registry,
-    volumes: &[KnownVolume],
-    moves: &[KnownMove],
+    zones: impl IntoIterator<Item = (&'a [KnownVolume], &'a [KnownMove])>,
 ) -> Vec<Volume> {
     let first_uses = first_uses(registry);
-    let object = |volume: &KnownVolume| {
+    let object = |volume: &KnownVolume, moves| {
         let (id, slot) = (volume.node.to_string(), volume.slot.to_string());
         let place = (id.clone(), volume.name.clone(), slot.clone());
         let node = view.nodes.get(&volume.node);
         let copies = view
-            .copies_of(volume.service_id, volume.slot)
+            .copies_near(volume.node, volume.service_id, volume.slot)
             .filter(|_| !volume.is_left);
         Volume {
             name: volume.name.clone(),
@@ -51,7 +50,10 @@ pub(crate) fn answer(
             ..Default::default()
         }
     };
-    volumes.iter().map(object).collect()
+    let all = zones
+        .into_iter()
+        .flat_map(|(volumes, moves)| volumes.iter().map(move |one| (one, moves)));
+    all.map(|(volume, moves)| object(volume, moves)).collect()
 }
 
 fn copies_of(view: &ClusterView, copies: &CopiesView) -> Copies {
@@ -117,10 +119,18 @@ fn move_of(slot: SlotKey, moves: &[KnownMove]) -> Option<Move> {
 /// When each node first used its volume for a slot. If several services have used the volume, the earliest time counts.
 fn first_uses(registry: &Registry) -> BTreeMap<Place, Duration> {
     let mut uses = BTreeMap::new();
-    for (key, _, signed) in registry.of_kind("system", kind::VOLUME_HOME) {
+    let homes = registry
+        .of_kind("system", kind::VOLUME_HOME)
+        .map(|(key, _, signed)| (key, key.name.as_str(), signed));
+    let of_zones = registry
+        .of_kind("system", kind::ZONE_DATA)
+        .filter_map(|(key, _, signed)| {
+            Some((key, key.name.split_once(".volume-home.")?.1, signed))
+        });
+    for (key, name, signed) in homes.chain(of_zones) {
         let home = registry.read_as::<VolumeHome>(key);
         // The key's name contains the service's id, a dot, and the slot.
-        let Some(((home, _), slot)) = home.zip(key.name.split('.').nth(1)) else {
+        let Some(((home, _), slot)) = home.zip(name.split('.').nth(1)) else {
             continue;
         };
         let home = home.after_move();
@@ -173,7 +183,7 @@ mod tests {
         let mut machine = node(2);
         machine.status = NodeStatus::Down;
         view.nodes = [(nodes[0], node(1)), (nodes[1], machine)].into();
-        let answer = json!(answer(&view, &registry, &volumes, &[]));
+        let answer = json!(answer(&view, &registry, [(&volumes[..], &[][..])]));
         assert_eq!(answer[0]["IsDown"], false);
         assert_eq!(answer[1]["IsDown"], true);
         assert_eq!(answer[0]["FirstUsedAt"], "1970-01-01T00:01:00.000000000Z");

@@ -7,7 +7,7 @@ use shoal_host::entropy;
 use shoal_membership::ClusterId;
 use shoal_net::{Endpoint, JoinAnswer, JoinError, JoinToken};
 use shoal_options::failure::Failure;
-use shoal_scheduler::{order::OrderError, peer::Welcome};
+use shoal_scheduler::{order::OrderError, peer::Welcome, spec::Availability};
 use shoal_storage::store::{
     Identity, KnownCluster, KnownMember, REGISTRY_FILE, Store, found_voters,
 };
@@ -32,6 +32,7 @@ pub(crate) struct JoinOrFound<'a> {
     pub(crate) hostname: &'a str,
     pub(crate) data_dir: &'a Path,
     pub(crate) token: Option<&'a JoinToken>,
+    pub(crate) availability: Availability,
 }
 
 impl JoinOrFound<'_> {
@@ -49,9 +50,15 @@ impl JoinOrFound<'_> {
         }
         let known = match self.token {
             None => self.found_or_return(identity)?,
-            Some(token) => join(self.endpoint, self.hostname, token, JoinRetries::new())
-                .await
-                .map_err(Failure::Lasting)?,
+            Some(token) => join(
+                self.endpoint,
+                self.hostname,
+                token,
+                self.availability,
+                JoinRetries::new(),
+            )
+            .await
+            .map_err(Failure::Lasting)?,
         };
         let entered = Entered {
             cluster: known.id,
@@ -102,10 +109,16 @@ pub(crate) async fn join(
     endpoint: &Endpoint,
     hostname: &str,
     token: &JoinToken,
+    availability: Availability,
     mut retries: JoinRetries,
 ) -> Result<KnownCluster, String> {
-    let hello = serde_json::to_vec(&JoinHello::new(hostname, token, &endpoint.key()))
-        .map_err(|error| error.to_string())?;
+    let hello = serde_json::to_vec(&JoinHello::new(
+        hostname,
+        token,
+        &endpoint.key(),
+        availability,
+    ))
+    .map_err(|error| error.to_string())?;
     loop {
         let asked = endpoint.join(token, hello.clone(), |_, _| false).await;
         let error = match asked {

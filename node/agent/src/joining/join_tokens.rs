@@ -9,7 +9,7 @@ use shoal_net::{JoinRefusal, JoinToken};
 use shoal_scheduler::{
     peer::{JoinDenied, Welcome},
     registry::Admission,
-    spec::ServiceSpec,
+    spec::{Availability, ServiceSpec},
     view::NodeFacts,
 };
 
@@ -26,16 +26,24 @@ pub(crate) struct JoinHello {
     /// The token's signature of the machine's key, in hexadecimal. A locked cluster keeps it in the admission.
     pub(crate) proof: String,
     /// The level of features of the machine's program. 0: it is below 3.
-    feature_level: u32,
+    pub(crate) feature_level: u32,
+    /// A worker can't set this after it has joined.
+    pub(crate) availability: Availability,
 }
 
 impl JoinHello {
-    pub(crate) fn new(hostname: &str, token: &JoinToken, key: &PublicKey) -> Self {
+    pub(crate) fn new(
+        hostname: &str,
+        token: &JoinToken,
+        key: &PublicKey,
+        availability: Availability,
+    ) -> Self {
         let proof = hex::encode(token.sign(&Admission::statement(key)).as_bytes());
         Self {
             hostname: hostname.to_owned(),
             proof,
             feature_level: NodeFacts::FEATURE_LEVEL,
+            availability,
         }
     }
 

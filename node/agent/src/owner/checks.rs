@@ -55,7 +55,8 @@ impl Owner {
         self.view_due = false;
         let view = self.peer.view();
         self.journal.watch_view(&view, self.clock.now());
-        if view.desired_root != self.view.borrow().desired_root {
+        let root = self.peer.registry().digests().root();
+        if std::mem::replace(&mut self.data_root, root) != root {
             self.storage
                 .set_data(shoal_api_types::protection::DataState::of(&self.peer));
         }

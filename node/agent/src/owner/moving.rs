@@ -45,7 +45,15 @@ impl Owner {
         let (advertise, availability) = (request.advertise, request.availability);
         let reply = request.reply;
         tokio::spawn(async move {
-            match join(&endpoint, &hostname, &token, JoinRetries::for_a_person()).await {
+            match join(
+                &endpoint,
+                &hostname,
+                &token,
+                availability,
+                JoinRetries::for_a_person(),
+            )
+            .await
+            {
                 Ok(cluster) => {
                     let to = Move {
                         cluster,

@@ -1,7 +1,12 @@
 //! Answers the questions of the API that the view alone does not answer.
 
 use shoal_api::{AgentRequest, Question};
-use shoal_scheduler::{order::OrderError, registry::Entry, spec::Availability};
+use shoal_scheduler::{
+    order::OrderError,
+    registry::Entry,
+    spec::Availability,
+    task::{ServiceId, Slot},
+};
 use tokio::sync::oneshot::Sender;
 
 use super::Owner;
@@ -16,27 +21,7 @@ impl Owner {
                 service,
                 slot,
                 reply,
-            } => {
-                let slots = slot.map_or_else(|| self.peer.slots_of(service), |slot| vec![slot]);
-                let lease = self.peer.lease_holder(service);
-                let explained = slots.iter().take(why::SLOTS_MAX);
-                let prospects =
-                    Vec::from_iter(explained.map(|slot| self.peer.prospect_of(service, *slot)));
-                later(reply, move || {
-                    why::answer(
-                        &view,
-                        &input,
-                        &plan,
-                        service,
-                        &slots,
-                        slot,
-                        why::Known {
-                            lease: lease.as_deref(),
-                            prospects: &prospects,
-                        },
-                    )
-                });
-            }
+            } => self.explain(None, service, slot, reply),
             // This agent's API sends these as typed requests.
             Question::Volumes { reply }
             | Question::Data { reply, .. }
@@ -82,6 +67,46 @@ impl Owner {
         }
     }
 
+    /// Answers `why`. `zone`: that for a service for each zone, if it is not this node's.
+    pub(super) fn explain(
+        &mut self,
+        zone: Option<&str>,
+        service: ServiceId,
+        slot: Option<Slot>,
+        reply: Sender<shoal_api::Answer>,
+    ) {
+        let mut view = self.view.borrow().clone();
+        let lease = self.peer.lease_holder(service).filter(|_| zone.is_none());
+        let read = self.peer.in_zone(zone, |peer| {
+            let slots = slot.map_or_else(|| peer.slots_of(service), |slot| vec![slot]);
+            let explained = slots.iter().take(why::SLOTS_MAX);
+            let prospects = Vec::from_iter(explained.map(|slot| peer.prospect_of(service, *slot)));
+            (slots, prospects, peer.placement(), peer.pending())
+        });
+        let zone = zone.unwrap_or(view.zone_of(view.this_node)).to_owned();
+        later(reply, move || {
+            let (slots, prospects, (input, plan), pending) = read?;
+            if view
+                .services
+                .get(&service)
+                .is_some_and(|one| one.spec.is_per_zone())
+            {
+                let view = std::sync::Arc::make_mut(&mut view);
+                view.nodes.retain(|_, node| node.spec.zone() == zone);
+                view.tasks
+                    .retain(|key, _| view.nodes.contains_key(&key.node));
+                view.copies
+                    .retain(|one| one.home.is_some_and(|home| view.nodes.contains_key(&home)));
+                view.pending = pending;
+            }
+            let known = why::Known {
+                lease: lease.as_deref(),
+                prospects: &prospects,
+            };
+            why::answer(&view, &input, &plan, service, &slots, slot, known)
+        });
+    }
+
     pub(super) fn answer_request(&mut self, request: AgentRequest) {
         let view = self.view.borrow().clone();
         match request {
@@ -92,7 +117,11 @@ impl Owner {
                 let (known, moves) = (self.peer.volumes(), self.peer.moves());
                 send(
                     reply,
-                    Ok(volumes::answer(&view, self.peer.registry(), &known, &moves)),
+                    Ok(volumes::answer(
+                        &view,
+                        self.peer.registry(),
+                        [(&known[..], &moves[..])],
+                    )),
                 );
             }
             AgentRequest::Data(slot, reply) => {
@@ -110,16 +139,16 @@ impl Owner {
                     Ok(draining::answer(&input, &plan, node, &movable))
                 });
             }
-            other => other.refuse(unknown()),
+            other => self.answer_about_fleet(other),
         }
     }
 }
 
-fn unknown() -> OrderError {
+pub(super) fn unknown() -> OrderError {
     OrderError::Unsupported("this agent does not know the request".to_owned())
 }
 
-fn send<T>(reply: Sender<T>, answer: T) {
+pub(super) fn send<T>(reply: Sender<T>, answer: T) {
     // The caller may be gone.
     let _ = reply.send(answer);
 }

@@ -143,3 +143,15 @@ objects! {
         name: String,
     }
 }
+
+/// An item of `GET /shoal/v1/tokens`. It can also be read as a [`Token`].
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ListedToken {
+    #[serde(flatten)]
+    pub token: Token,
+    /// Whether it makes workers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub worker: bool,
+}

@@ -54,7 +54,7 @@ pub struct Saved {
 }
 
 impl Saved {
-    /// `slot`: its number, or the name of the node for a global service.
+    /// `slot`: its number, or the name of the node for a global service. For a service for each zone, `@ZONE` follows a number.
     pub fn key(service: &str, slot: &str, volume: &str) -> String {
         format!("{service}/{slot}/{volume}")
     }
@@ -96,16 +96,37 @@ impl DataState {
                         .filter(|node| key.name == node.to_string())?;
                     Some((node, registry.read_as::<Report>(key)?.0))
                 });
-        let repositories = registry
-            .of_kind("system", kind::VOLUME_COPY)
+        let of_zones = |kind: &'static str| {
+            let all = registry.of_kind("system", kind::ZONE_DATA);
+            all.filter(move |(key, ..)| key.name.split('.').nth(1) == Some(kind))
+        };
+        // A worker is believed only about its own copies.
+        let of_workers = of_zones(kind::DATA_REPORT).filter_map(|(key, _, signed)| {
+            let node = signed.write.author.node;
+            let counts =
+                registry.trust().is_demoted(&node) && key.zone() == Some(peer.zone_of(&node));
+            counts.then_some((node, registry.read_as::<Report>(key)?.0))
+        });
+        let mut reports = BTreeMap::from_iter(reports);
+        for (node, theirs) in of_workers {
+            let report = reports.entry(node).or_default();
+            (report.copies, report.unchanged) = (theirs.copies, theirs.unchanged);
+        }
+        let elsewhere = peer.data_of_other_zones().flat_map(|(volumes, _)| volumes);
+        let repositories = of_zones(kind::VOLUME_COPY)
+            .chain(registry.of_kind("system", kind::VOLUME_COPY))
             .filter_map(|(key, ..)| {
                 let (record, _) = registry.read_as::<CopyRecord>(key)?;
                 let (repository, id) = record.snapshot.rsplit_once('/')?;
                 Some((id.to_owned(), repository.to_owned()))
             });
         Self {
-            volumes: peer.volumes(),
-            reports: reports.collect(),
+            volumes: peer
+                .volumes()
+                .into_iter()
+                .chain(elsewhere.cloned())
+                .collect(),
+            reports,
             repositories: repositories.collect(),
         }
     }

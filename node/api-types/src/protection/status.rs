@@ -32,7 +32,7 @@ pub struct VolumeStatus {
     /// The path of the folder for which the volume stands.
     pub folder: Option<String>,
     pub service: String,
-    /// Its number, or the name of the node for a global service.
+    /// Its number, or the name of the node for a global service. The slot of another zone is written as `1@shop-2`.
     pub slot: String,
     pub node: String,
     pub copies_wanted: usize,
@@ -85,7 +85,7 @@ impl Protection {
             schedule: ScheduleState::of(view, data, now),
             ..Self::default()
         };
-        for ((service, slot), node) in Self::places(view) {
+        for ((service, slot), node) in Self::all_places(view, data) {
             all.volumes.extend(
                 view.services
                     .get(&service)
@@ -122,6 +122,21 @@ impl Protection {
             .iter()
             .map(|(slot, node)| (*slot, *node))
             .chain(global)
+            .collect()
+    }
+
+    /// The same, with the slots that other zones have of services for each zone.
+    pub fn all_places(
+        view: &ClusterView,
+        data: &DataState,
+    ) -> BTreeSet<((ServiceId, Slot), NodeId)> {
+        let elsewhere = data
+            .volumes
+            .iter()
+            .filter(|one| !one.is_left && view.other_zone(one.service_id, one.node).is_some());
+        elsewhere
+            .map(|one| ((one.service_id, one.slot), one.node))
+            .chain(Self::places(view))
             .collect()
     }
 
@@ -182,7 +197,7 @@ impl Known<'_> {
         let settings = service.spec.copies();
         let known = self
             .view
-            .copies_of(service.id, slot)
+            .copies_near(node, service.id, slot)
             .filter(|_| settings.is_some());
         let kept = known.map_or(&[][..], |known| &known.kept);
         let copies = Vec::from_iter(kept.iter().map(|snapshot| self.copy(snapshot)));
@@ -210,7 +225,7 @@ impl Known<'_> {
             slot: if service.spec.mode.is_global() {
                 self.name_of(&node)
             } else {
-                slot.to_string()
+                self.view.slot_on(service.id, slot, node)
             },
             node: self.name_of(&node),
             copies_wanted: settings.map_or(0, |settings| settings.count),
@@ -230,16 +245,13 @@ impl Known<'_> {
         let volumes = Protection::volumes_of(&service.spec, slot, &common.node)
             .into_iter()
             .map(|one| {
-                let key = Saved::key(
-                    &full(&common.service),
-                    &common.slot,
-                    &full(&one.volume.name),
-                );
+                let keys = [&format!("{slot}@{}", self.view.zone_of(node)), &common.slot]
+                    .map(|slot| Saved::key(&full(&common.service), slot, &full(&one.volume.name)));
                 let saved = self
                     .data
                     .reports
                     .values()
-                    .filter_map(|report| report.saved.get(&key))
+                    .filter_map(|report| keys.iter().find_map(|key| report.saved.get(key)))
                     .max_by_key(|saved| saved.at);
                 let check = saved.and_then(|saved| self.data.check_of_backups(&saved.repository));
                 let verified = common

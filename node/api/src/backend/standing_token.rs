@@ -27,6 +27,16 @@ impl StandingToken {
         }
     }
 
+    /// The token that makes workers.
+    pub(crate) fn for_workers(&self) -> Self {
+        Self {
+            file: self
+                .file
+                .with_file_name(shoal_storage::store::WORKER_TOKEN_FILE),
+            turn: self.turn.clone(),
+        }
+    }
+
     /// Waits for the turn to look up or create the token, so that simultaneous requests create only one.
     pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
         self.turn.lock().await

@@ -15,7 +15,7 @@ use axum::{
 use serde::Deserialize;
 use serde_json::Value;
 use shoal_host::addresses::Advertise;
-use shoal_net::JoinToken;
+use shoal_net::{JoinToken, token::MAX_TOKEN_ENTRIES};
 use shoal_scheduler::{
     order::{Order, OrderError},
     spec::{Availability, ClusterSpec, NodeSpec},
@@ -28,6 +28,7 @@ use crate::{
     backend::{
         handle::{AgentHandle, EnterRequest, NodeState},
         orders::{Concern, carry_out, enqueue, is_seen_within, until_seen},
+        requests::AgentRequest,
     },
     http::{body, body::JsonText, error::ApiError},
 };
@@ -136,6 +137,15 @@ pub(crate) async fn join(
     let mut token: JoinToken = token
         .parse()
         .map_err(|error| ApiError::Fault(format!("invalid join token: {error}")))?;
+    add_addresses(
+        &mut token,
+        &request.remote_addrs.unwrap_or_default(),
+        handle.agent.listen.port(),
+    )
+    .await;
+    if rejoin(&handle, &token).await? {
+        return body::json(&serde_json::json!({"Reconnected": true}));
+    }
     must_be_free(&handle).await?;
     let has_own_cluster = *handle.state.borrow() == NodeState::Active;
     if has_own_cluster && token.cluster == handle.view.borrow().cluster {
@@ -145,18 +155,6 @@ pub(crate) async fn join(
     check_listen_address(&handle, request.listen_addr.as_deref())?;
     note_data_path(request.data_path_addr.as_deref());
     let advertise = advertised(&handle, request.advertise_addr.as_deref())?;
-    // Addresses that the request names are tried before those in the token.
-    let named = request.remote_addrs.unwrap_or_default();
-    let port = handle.agent.listen.port();
-    for text in named.iter().take(shoal_net::token::MAX_TOKEN_ENTRIES).rev() {
-        for address in swarm_address::of_others(text, port).await {
-            token.addresses.retain(|known| *known != address);
-            token.addresses.insert(0, address);
-        }
-    }
-    token
-        .addresses
-        .truncate(shoal_net::token::MAX_TOKEN_ENTRIES);
     enter(&handle, Some(token), advertise, availability).await?;
     if has_own_cluster {
         // The agent starts again in the other cluster, and answers later requests from there.
@@ -174,6 +172,64 @@ pub(crate) async fn join(
     }
     until_known(&handle).await;
     Ok(StatusCode::OK.into_response())
+}
+
+/// Addresses that the request names are tried before those in the token.
+async fn add_addresses(token: &mut JoinToken, named: &[String], port: u16) {
+    for text in named.iter().take(MAX_TOKEN_ENTRIES).rev() {
+        for address in swarm_address::of_others(text, port).await {
+            token.addresses.retain(|known| *known != address);
+            token.addresses.insert(0, address);
+        }
+    }
+    token.addresses.truncate(MAX_TOKEN_ENTRIES);
+}
+
+/// Teaches a member the addresses in a token of its cluster. Returns whether it has found lost nodes there.
+async fn rejoin(handle: &AgentHandle, token: &JoinToken) -> Result<bool, ApiError> {
+    until_known(handle).await;
+    let view = handle.view.borrow().clone();
+    let pins = Vec::from_iter(
+        token
+            .pins
+            .iter()
+            .copied()
+            .filter(|pin| *pin != view.this_node && view.nodes.contains_key(pin)),
+    );
+    if token.cluster != view.cluster || pins.is_empty() || handle.reach.borrow().removal().is_some()
+    {
+        return Ok(false);
+    }
+    let reaches = |view: &Arc<ClusterView>| {
+        pins.iter().any(|pin| {
+            view.nodes
+                .get(pin)
+                .is_some_and(|node| node.status == NodeStatus::Ready)
+        })
+    };
+    let search = || {
+        handle.request_for_all(|reply| {
+            AgentRequest::Search(pins.clone(), token.addresses.clone(), reply)
+        })
+    };
+    if search().await.is_err() || reaches(&view) {
+        return Ok(false);
+    }
+    // A dial to the old addresses may still be under way.
+    for _ in 0..ATTEMPTS {
+        if is_seen_within(MEET_TIME_MAX, handle, reaches).await {
+            return Ok(true);
+        }
+        search().await?;
+    }
+    match pins.iter().all(|pin| view.is_distant(*pin)) {
+        true => Err(ApiError::Unavailable(format!(
+            "this machine is a member already, but no node of zone {} answers at {}. It goes on trying",
+            view.zone_of(pins[0]),
+            Vec::from_iter(token.addresses.iter().map(ToString::to_string)).join(" or ")
+        ))),
+        false => Ok(false),
+    }
 }
 
 /// Waits until this node knows what its cluster runs, or that it is in none. Gives up after [`MEET_TIME_MAX`], because
@@ -321,6 +377,7 @@ async fn set_availability(
     if availability == Availability::Active {
         return Ok(());
     }
+    until_known(handle).await;
     let mut attempts = 0..ATTEMPTS;
     loop {
         let (node, version, spec) = {
@@ -330,6 +387,10 @@ async fn set_availability(
             let (version, spec) = known.unwrap_or_default();
             (view.this_node, version, spec)
         };
+        // That of a worker is in its admission.
+        if spec.availability == availability {
+            return Ok(());
+        }
         let spec = NodeSpec {
             availability,
             ..spec

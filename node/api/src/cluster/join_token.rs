@@ -1,4 +1,4 @@
-//! Join tokens for a zone, and the standing one, which `docker swarm join-token` shows until a user rotates the tokens.
+//! Join tokens for a zone or for workers, and the two standing ones, which `docker swarm join-token` shows until a user rotates the tokens.
 //!
 //! Each node creates its standing token when a client first asks for it, and stores the token in its data directory. As for
 //! all tokens, the registry has only the public half. Every manager accepts the tokens of all nodes, and a rotation
@@ -12,6 +12,7 @@ use shoal_net::{JoinToken, token::MAX_TOKEN_ENTRIES};
 use shoal_scheduler::{
     order::{Command, Order, Receipt},
     payload::TokenRecord,
+    registry::JoinTerms,
     view::{ClusterView, NodeStatus, NodeView},
 };
 
@@ -27,14 +28,22 @@ use crate::{
 const PINS_MAX: usize = 4;
 
 /// Returns the text of this node's token. Creates a token if there is no valid one.
-pub(crate) async fn standing(handle: &AgentHandle) -> Result<String, ApiError> {
+pub(crate) async fn standing(
+    handle: &AgentHandle,
+    is_for_workers: bool,
+) -> Result<String, ApiError> {
+    let file = if is_for_workers {
+        handle.standing.for_workers()
+    } else {
+        handle.standing.clone()
+    };
     let _turn = handle.standing.turn().await;
     let view = handle.view.borrow().clone();
     let is_good = |token: &JoinToken| {
         let mut known = view.tokens.iter();
         token.cluster == view.cluster && known.any(|one| one.id == token.name() && one.is_standing)
     };
-    if let Some(token) = handle.standing.kept().filter(is_good) {
+    if let Some(token) = file.kept().filter(is_good) {
         return Ok(renewed(token, &view).to_string());
     }
     let order = Order::CreateToken {
@@ -42,25 +51,35 @@ pub(crate) async fn standing(handle: &AgentHandle) -> Result<String, ApiError> {
         uses: None,
         is_standing: true,
     };
-    let receipt = carry_out(handle, order, Concern(None)).await?;
+    let receipt = match is_for_workers {
+        true => {
+            with_terms(
+                handle,
+                JoinTerms::new(None, true),
+                None,
+                None,
+                Concern(None),
+            )
+            .await?
+        }
+        false => carry_out(handle, order, Concern(None)).await?,
+    };
     let token: JoinToken = receipt.id.parse().map_err(|_| {
         ApiError::Unavailable("the agent has not returned a valid join token".to_owned())
     })?;
     let id = token.name();
     until_seen(handle, |view| view.tokens.iter().any(|one| one.id == id)).await;
-    handle
-        .standing
-        .keep(&token)
+    file.keep(&token)
         .map_err(|error| ApiError::Unavailable(format!("can't save the join token: {error}")))?;
     Ok(renewed(token, &view).to_string())
 }
 
-/// Creates a token whose machines join this zone. The id in the receipt is the token's text.
-pub(crate) async fn for_zone(
+/// Creates a token. Without `uses`, it is a standing one. The id in the receipt is the token's text.
+pub(crate) async fn with_terms(
     handle: &AgentHandle,
-    zone: &str,
+    terms: JoinTerms,
     ttl: Option<Duration>,
-    uses: u32,
+    uses: Option<u32>,
     concern: Concern,
 ) -> Result<Receipt, ApiError> {
     let failed = |error| ApiError::Unavailable(format!("can't make a join token: {error}"));
@@ -75,16 +94,16 @@ pub(crate) async fn for_zone(
         key: token.public(),
         created_at: 0,
         ttl: ttl.map(|ttl| ttl.as_secs()),
-        uses: Some(uses),
-        is_standing: false,
+        uses,
+        is_standing: uses.is_none(),
         is_expired: false,
     };
     let receipt = submit(
         handle,
-        Command::AddZoneToken {
+        Command::AddToken {
             id: token.name(),
             record,
-            zone: zone.to_owned(),
+            terms,
         },
         concern,
     )

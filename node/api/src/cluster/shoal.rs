@@ -7,11 +7,12 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use shoal_api_types::objects::{ClusterSummary, NewToken, PairApart, Token};
+use shoal_api_types::objects::{ClusterSummary, ListedToken, NewToken, PairApart, Token};
 use shoal_membership::NodeId;
 use shoal_net::JoinToken;
 use shoal_scheduler::{
     order::Order,
+    registry::JoinTerms,
     spec::ServiceSpec,
     task::{ServiceId, Slot},
     view::{ClusterView, NodeStatus, SeparatedPair, TokenView},
@@ -23,6 +24,7 @@ use crate::{
         lookup,
         lookup::Purpose,
         orders::{Concern, ask, carry_out, receipt_headers, until_seen},
+        requests::AgentRequest,
     },
     http::{
         body,
@@ -131,11 +133,16 @@ pub(crate) async fn tokens(State(handle): State<AgentHandle>) -> Result<Response
                 .of_tokens
         }
     };
-    body::json(&Vec::from_iter(
-        view.tokens
-            .iter()
-            .map(|token| token_object(token, zones.remove(&token.id))),
-    ))
+    let terms = handle
+        .request_for_all(AgentRequest::TokenTerms)
+        .await
+        .unwrap_or_default();
+    body::json(&Vec::from_iter(view.tokens.iter().map(|token| {
+        let mut listed = ListedToken::default();
+        listed.token = token_object(token, zones.remove(&token.id));
+        listed.worker = terms.get(&token.id).is_some_and(|terms| terms.is_worker);
+        listed
+    })))
 }
 
 fn token_object(token: &TokenView, zone: Option<String>) -> Token {
@@ -151,7 +158,7 @@ fn token_object(token: &TokenView, zone: Option<String>) -> Token {
 }
 
 /// `POST /shoal/v1/tokens?ttl=SECONDS&uses=N`. Without `ttl`, the token is valid for an hour; with 0, forever. Without
-/// `uses`, one machine may use it. With `zone=NAME`, its machines are in that zone.
+/// `uses`, one machine may use it. With `zone=NAME`, its machines are in that zone. With `worker=true`, they are workers.
 pub(crate) async fn create_token(
     State(handle): State<AgentHandle>,
     parameters: Parameters,
@@ -170,9 +177,13 @@ pub(crate) async fn create_token(
         uses: Some(uses),
         is_standing: false,
     };
-    let receipt = match parameters.non_empty("zone") {
-        Some(zone) => super::join_token::for_zone(&handle, zone, ttl, uses, concern).await?,
-        None => carry_out(&handle, order, concern).await?,
+    let terms = JoinTerms::new(
+        parameters.non_empty("zone").map(str::to_owned),
+        parameters.flag("worker"),
+    );
+    let receipt = match terms == JoinTerms::default() {
+        false => super::join_token::with_terms(&handle, terms, ttl, Some(uses), concern).await?,
+        true => carry_out(&handle, order, concern).await?,
     };
     let mut id = None;
     until_seen(&handle, |view| {
@@ -208,30 +219,45 @@ pub(crate) async fn remove_token(
     Ok((StatusCode::NO_CONTENT, receipt_headers(&receipt)).into_response())
 }
 
-/// `GET /shoal/v1/why/{service}`
+/// `GET /shoal/v1/why/{service}[?zone=]`
 pub(crate) async fn why(
     State(handle): State<AgentHandle>,
+    parameters: Parameters,
     Id(id): Id,
 ) -> Result<Response, ApiError> {
     let service = lookup::service_id(&handle, &id, Purpose::Read)?;
-    explain(&handle, service, None).await
+    explain(&handle, &parameters, service, None).await
 }
 
 /// `GET /shoal/v1/why/{service}/{slot}`
 pub(crate) async fn why_slot(
     State(handle): State<AgentHandle>,
+    parameters: Parameters,
     Path((id, slot)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
     let service = lookup::service_id(&handle, &id, Purpose::Read)?;
     let slot = read_slot(&handle.view.borrow().clone(), service, &slot)?;
-    explain(&handle, service, Some(slot)).await
+    explain(&handle, &parameters, service, Some(slot)).await
 }
 
 async fn explain(
     handle: &AgentHandle,
+    parameters: &Parameters,
     service: ServiceId,
     slot: Option<Slot>,
 ) -> Result<Response, ApiError> {
+    let node = if let Some(Slot::Node(node)) = slot {
+        Some(node)
+    } else {
+        None
+    };
+    if let Some(zone) = super::zones::meant(handle, parameters, service, node) {
+        return body::json(
+            &handle
+                .request(|reply| AgentRequest::WhyInZone(zone, service, slot, reply))
+                .await?,
+        );
+    }
     let question = |reply| Question::Why {
         service,
         slot,

@@ -9,6 +9,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 use shoal_scheduler::spec::floating;
+use shoal_scheduler::spec::zone;
 use shoal_scheduler::{
     order::{Order, OrderError},
     spec::{ClusterSpec, UnusedSettings},
@@ -52,15 +53,22 @@ pub(crate) async fn inspect(
         None if is_locked => {
             "(the cluster is locked: get a token with `shoal token create`)".to_owned()
         }
-        None => join_token::standing(&handle).await?,
+        None => join_token::standing(&handle, false).await?,
     };
     let view = handle.view.borrow().clone();
     let mut cluster = serde_json::to_value(info::cluster(&view))?;
-    // One token serves for both roles. The docker client prints nothing but the token, so the token has to say that.
-    let worker = token
-        .parse::<shoal_net::JoinToken>()
-        .ok()
-        .and_then(|token| token.with_remark(WORKER_REMARK));
+    let has_level = handle.requests.is_some()
+        && !view
+            .nodes
+            .values()
+            .any(|node| node.facts.lacks_level(zone::FLEET_LEVEL));
+    let worker = match token.parse::<shoal_net::JoinToken>() {
+        Ok(_) if has_level => Some(join_token::standing(&handle, true).await?),
+        // With older nodes, one token serves for both roles. The docker client prints nothing but the token, so the token has
+        // to say that.
+        Ok(token) => token.with_remark(WORKER_REMARK),
+        Err(_) => None,
+    };
     cluster["JoinTokens"] =
         json!({ "Worker": worker.as_ref().unwrap_or(&token), "Manager": token });
     cluster["TLSInfo"] = json!({});

@@ -1,8 +1,9 @@
-//! The answer to `shoal zone ls`.
+//! The answer to `shoal zone ls`, and which zone other requests mean.
 
 use axum::{extract::State, response::Response};
 use serde_json::json;
 use shoal_api_types::objects::{Zone, ZoneService};
+use shoal_membership::{NodeId, ServiceId};
 use shoal_scheduler::view::ZoneView;
 use tokio::sync::oneshot;
 
@@ -11,7 +12,7 @@ use crate::{
         handle::AgentHandle,
         orders::{answer, enqueue},
     },
-    http::{body, error::ApiError},
+    http::{body, error::ApiError, query::Parameters},
     monitor::Zones,
 };
 
@@ -34,7 +35,26 @@ pub(crate) async fn zones(State(handle): State<AgentHandle>) -> Result<Response,
     body::json(&zones)
 }
 
-pub(super) async fn ask(handle: &AgentHandle) -> Result<Zones, ApiError> {
+/// The zone that a request about a service for each zone means: that in `?zone=`, or else that of the node which it names.
+/// `None`: this node's own.
+pub(crate) fn meant(
+    handle: &AgentHandle,
+    parameters: &Parameters,
+    service: ServiceId,
+    node: Option<NodeId>,
+) -> Option<String> {
+    let view = handle.view.borrow();
+    let zone = parameters
+        .non_empty("zone")
+        .or_else(|| view.other_zone(service, node?))?;
+    view.services
+        .get(&service)?
+        .spec
+        .is_per_zone()
+        .then(|| zone.to_owned())
+}
+
+pub(crate) async fn ask(handle: &AgentHandle) -> Result<Zones, ApiError> {
     let (reply, outcome) = oneshot::channel();
     enqueue(&handle.monitor.zones, reply).await?;
     answer(outcome).await

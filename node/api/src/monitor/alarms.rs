@@ -3,10 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
+use shoal_api_types::restoring;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     task::{ServiceId, TaskState},
-    view::{ClusterView, NodeStatus, NodeView, TaskView, Trouble},
+    view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble, harmless},
 };
 
 use super::{
@@ -16,6 +17,8 @@ use super::{
 
 /// A service raises an alarm if a slot has crashed this many times, and still fails.
 const CRASHES_FOR_ALARM: u64 = 3;
+/// A restore has fetched its data before it stops a service, so it seldom needs longer than this.
+const RESTORE_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// What an alarm is about. Alarms are shown in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -104,6 +107,11 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
             }
         }
     }
+    for service in view.services.values() {
+        alarms.extend(
+            unfinished_restore(service, now).map(|text| (Subject::Service(service.id), text)),
+        );
+    }
     for (subject, text) in before {
         if matches!(subject, Subject::Service(id) if !has_recovered(view, *id, now)) {
             alarms
@@ -112,6 +120,15 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
         }
     }
     alarms
+}
+
+fn unfinished_restore(service: &ServiceView, now: Duration) -> Option<String> {
+    let spec = &service.spec;
+    (restoring::is_stopped(spec) && now.saturating_sub(service.updated_at) >= RESTORE_TIME_MAX).then(|| {
+        let zones = spec.labels.get(restoring::ZONES_LABEL);
+        let place = zones.map(|zones| format!(" in zone {}", harmless(zones))).unwrap_or_default();
+        format!("{} is stopped{place} for a restore that has not finished. If that command was interrupted, type it again", spec.name)
+    })
 }
 
 fn failure_text(view: &ClusterView, failure: &Failure<'_>) -> String {
@@ -249,7 +266,7 @@ impl Subject {
             Self::Restore(..) => None,
             Self::Node(id) => node(id).map(|name| format!("{name} is back")),
             Self::Engine(id) => node(id).map(|name| format!("{name} can run containers again")),
-            Self::Disk(id) => node(id).map(|name| format!("The disk of {name} has room again")),
+            Self::Disk(id) => node(id).map(|name| format!("The disk of {name} is fine again")),
             Self::Service(id) => view.services.get(id).and_then(|service| match service.job {
                 Some(_) => Some(format!("{} no longer fails", service.spec.name)),
                 None => {
@@ -267,6 +284,18 @@ mod tests {
         super::failures::tests::{SECOND, crashed, run},
         *,
     };
+
+    #[test]
+    fn a_restore_that_leaves_a_shop_stopped_raises_an_alarm() {
+        let spec =
+            serde_json::json!({"Name": "till", "Labels": {restoring::ZONES_LABEL: "shop-1"}});
+        let view = shoal_samples::view("n", &[shoal_samples::service(1, &spec.to_string())]);
+        let [early, late] = [60, 120].map(|time| current(&view, &Alarms::new(), SECOND * time));
+        assert!(early.is_empty());
+        assert!(
+            late[&Subject::Service(ServiceId(1))].starts_with("till is stopped in zone shop-1")
+        );
+    }
 
     #[test]
     fn a_crash_loop_is_one_alarm_until_a_task_stays_up() {

@@ -46,7 +46,11 @@ impl DataAlarms {
             let Some((service, home)) = view.services.get(&copies.service).zip(copies.home) else {
                 continue;
             };
-            let slot = format!("{}.{}", service.spec.name, copies.slot);
+            let slot = format!(
+                "{}.{}",
+                service.spec.name,
+                view.slot_on(service.id, copies.slot, home)
+            );
             if let Some(restore) = copies
                 .restore
                 .filter(|one| now.abs_diff(one.restored_at) < RESTORE_SHOWN_FOR)

@@ -125,6 +125,7 @@ impl Deliveries {
 }
 
 /// The node that sends a message. Workers send only if no manager can, because a worker could stay silent on purpose.
+/// The head office comes first, because a shop does not hear of the troubles of other shops.
 fn sender(
     view: &ClusterView,
     has_address: impl Fn(&NodeView) -> bool,
@@ -135,8 +136,16 @@ fn sender(
     let able = nodes.filter(|node| {
         node.id == view.this_node || (node.status == NodeStatus::Ready && has_address(node))
     });
-    able.min_by_key(|node| (Some(node.id) != preferred, node.is_demoted, node.id))
-        .map_or(view.this_node, |node| node.id)
+    let main = view.main_zone();
+    able.min_by_key(|node| {
+        (
+            Some(node.id) != preferred,
+            node.is_demoted,
+            node.spec.zone() != main,
+            node.id,
+        )
+    })
+    .map_or(view.this_node, |node| node.id)
 }
 
 #[cfg(test)]

@@ -30,8 +30,19 @@ pub struct Failure<'a> {
 
 /// The last failure of each slot that has had one. `now` is wall time since 1970.
 pub fn all(view: &ClusterView, now: Duration) -> BTreeMap<(ServiceId, Slot), Failure<'_>> {
+    in_zone(view, None, now)
+}
+
+/// Like [`all`]. With a zone, only its tasks count.
+pub(crate) fn in_zone<'a>(
+    view: &'a ClusterView,
+    zone: Option<&str>,
+    now: Duration,
+) -> BTreeMap<(ServiceId, Slot), Failure<'a>> {
     let mut slots: BTreeMap<_, Vec<&TaskView>> = BTreeMap::new();
-    for task in view.tasks.values().filter(|task| may_run(view, task)) {
+    for task in view.tasks.values().filter(|task| {
+        may_run(view, task) && zone.is_none_or(|zone| view.zone_of(task.node) == zone)
+    }) {
         let zone = view
             .services
             .get(&task.report.service)

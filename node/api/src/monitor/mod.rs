@@ -20,6 +20,7 @@ mod site_alarms;
 mod task_usage;
 pub mod timeline;
 pub mod usage;
+mod zone_alarms;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 

@@ -12,20 +12,22 @@ use shoal_scheduler::{
     registry::Key,
     sites::{self, CertificateFacts, SiteState},
     task::{ServiceId, TaskState},
-    view::{ClusterView, Trouble},
+    view::{ClusterView, Trouble, ZoneView},
 };
 use tokio::{
-    sync::watch,
+    sync::{mpsc, oneshot, watch},
     time::{sleep, timeout},
 };
 
 use super::{
+    ZonesReply,
     alarms::{self, Alarms, Subject},
     changes::{self, Change, Places},
     data_alarms::DataAlarms,
     failures::node_name,
     site_alarms::SiteAlarms,
     timeline::{Entry, Timeline},
+    zone_alarms::ZoneAlarms,
 };
 
 /// The minimum pause between two views. It grows by this much for every thousand tasks.
@@ -66,11 +68,17 @@ pub struct Recorder {
 impl Recorder {
     /// Runs until the view's channel closes. The node must know its cluster already.
     pub async fn run(self) {
-        self.run_with(watch::Sender::default().subscribe()).await;
+        self.run_with(watch::Sender::default().subscribe(), mpsc::channel(1).0)
+            .await;
     }
 
-    /// Like [`Self::run`], and also raises alarms about other writers of the tasks' data.
-    pub async fn run_with(mut self, overview: watch::Receiver<DataOverview>) {
+    /// Like [`Self::run`], and also raises alarms about other writers of the tasks' data, and about the slots of other zones.
+    pub async fn run_with(
+        mut self,
+        overview: watch::Receiver<DataOverview>,
+        zones: mpsc::Sender<ZonesReply>,
+    ) {
+        let mut of_zones = ZoneAlarms::default();
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
         let (mut places, mut alarms) = (Places::default(), self.earlier_alarms());
@@ -79,6 +87,9 @@ impl Recorder {
             let view = self.view.borrow_and_update().clone();
             let now = wall_time::now();
             let mut current = alarms::current(&view, &alarms, now);
+            if view.uses_zones() {
+                current.extend(of_zones.current(&view, &states_of(&zones).await, &alarms, now));
+            }
             current.extend(
                 overview
                     .borrow()
@@ -108,10 +119,18 @@ impl Recorder {
                 .troubles(Duration::MAX)
                 .iter()
                 .any(|one| matches!(one, Trouble::Waits(..)))
+                || before
+                    .services
+                    .values()
+                    .any(|one| shoal_api_types::restoring::is_stopped(&one.spec))
                 || alarms
                     .keys()
                     .any(|subject| matches!(subject, Subject::Service(_)));
-            let limit = if may_recover || of_data.is_waiting() || of_sites.is_waiting() {
+            let limit = if may_recover
+                || of_data.is_waiting()
+                || of_sites.is_waiting()
+                || (of_zones.is_waiting() && before.uses_zones())
+            {
                 RECOVERY_CHECK_EVERY
             } else if has_sites
                 || protection.schedule.is_some()
@@ -182,6 +201,13 @@ impl Recorder {
             }
         });
     }
+}
+
+/// Empty if the agent is stopping.
+async fn states_of(zones: &mpsc::Sender<ZonesReply>) -> Vec<ZoneView> {
+    let (reply, answer) = oneshot::channel();
+    drop(zones.send(reply).await);
+    answer.await.unwrap_or_default().states
 }
 
 /// An entry for each alarm that has begun or ended.

@@ -51,6 +51,30 @@ pub struct Link {
     pub(crate) loss: f64,
 }
 
+impl Usage {
+    /// Whether the share of the processors, the memory or a disk that is used differs by a tenth or more.
+    pub fn differs_from(&self, other: &Self) -> bool {
+        let shares = |usage: &Self| {
+            let disks = usage
+                .disks
+                .iter()
+                .map(|disk| disk.free_bytes as f64 / disk.bytes.max(1) as f64);
+            Vec::from_iter(
+                [
+                    usage.processor,
+                    usage.memory_used_bytes as f64 / usage.memory_bytes.max(1) as f64,
+                ]
+                .into_iter()
+                .chain(disks),
+            )
+        };
+        shares(self)
+            .iter()
+            .zip(shares(other))
+            .any(|(one, other)| (one - other).abs() >= 0.1)
+    }
+}
+
 /// One measurement.
 #[derive(Default)]
 pub struct Reading {

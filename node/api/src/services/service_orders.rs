@@ -112,12 +112,19 @@ pub(crate) async fn update(
     if let Some(auth) = auth {
         handle.credentials.keep(service, auth);
     }
+    let shown = handle
+        .view
+        .borrow()
+        .services
+        .get(&service)
+        .map(|one| one.version);
+    let before = version.max(shown.unwrap_or_default());
     let mut receipt = carry_out(&handle, order, concern).await?;
     receipt.warnings.extend(warnings);
     until_seen(&handle, |view| {
         view.services
             .get(&service)
-            .is_none_or(|service| service.version != version)
+            .is_none_or(|service| service.version > before)
     })
     .await;
     let warnings = Some(&receipt.warnings).filter(|warnings| !warnings.is_empty());

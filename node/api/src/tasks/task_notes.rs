@@ -33,7 +33,7 @@ pub(crate) fn notes_about_data(view: &ClusterView, task: &TaskView) -> Vec<Strin
                 )
             })
         });
-    let copies = view.copies_of(task.report.service, task.report.slot);
+    let copies = view.copies_near(task.node, task.report.service, task.report.slot);
     let Some(copies) = copies.filter(|copies| copies.home == Some(task.node)) else {
         return absent.collect();
     };

@@ -104,7 +104,13 @@ fn trouble(error: &str, message: &str, notes: Vec<String>) -> String {
     // The first part of a message names the state. Remarks follow.
     let remarks = message.split("; ").skip(1);
     let told = remarks.filter(|remark| {
-        let starts = ["waits ", OUTDATED, shoal_scheduler::task::FETCHING];
+        let starts = [
+            "waits ",
+            "secret ",
+            "config ",
+            OUTDATED,
+            shoal_scheduler::task::FETCHING,
+        ];
         remark.contains("limit") || starts.iter().any(|start| remark.starts_with(start))
     });
     let all: Vec<String> = told.map(str::to_owned).chain(notes).collect();

@@ -275,7 +275,15 @@ fn home_of(handle: &AgentHandle, anchor: &str) -> Option<NodeId> {
         .borrow()
         .volumes
         .iter()
-        .find(|one| one.name == name && !one.is_released)
+        .find(|one| {
+            one.name == name
+                && !one.is_released
+                && handle
+                    .view
+                    .borrow()
+                    .other_zone(one.service_id, one.node)
+                    .is_none()
+        })
         .map(|one| one.node)
 }
 

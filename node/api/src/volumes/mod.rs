@@ -20,7 +20,7 @@ use serde_json::json;
 use shoal_api_types::objects::Volume;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
-    order::{Order, OrderError},
+    order::{Command, Order, OrderError},
     spec::ServiceSpec,
     task::TaskState,
     view::ClusterView,
@@ -33,10 +33,10 @@ use crate::{
         handle::{AgentHandle, NodeState},
         lookup,
         lookup::Purpose,
-        orders::{Concern, carry_out, receipt_headers},
+        orders::{Concern, carry_out, receipt_headers, submit},
         requests::AgentRequest,
     },
-    cluster::shoal::read_slot,
+    cluster::{shoal::read_slot, zones},
     containers::engine_proxy,
     http::{
         body,
@@ -78,7 +78,7 @@ fn needed_by_slot(view: &ClusterView, volume: &str, known: &Volume) -> OrderErro
     // Don't advise to release the slot: this would also give up the data that it uses now.
     if slot.is_empty() && spec.is_some_and(|spec| spec.is_per_zone()) {
         return OrderError::Volume(format!(
-            "volume {volume} may hold the data of {service} in another zone. Remove the service first, or run this in that zone"
+            "volume {volume} may hold the data of {service} in another zone. Remove the service first, or run this in that zone or at the head office"
         ));
     }
     if spec.is_some_and(|spec| !volume::is_mounted(spec, source)) {
@@ -240,7 +240,7 @@ async fn remove_here(
     }
 }
 
-/// `POST /shoal/v1/volumes/release?service=&slot=[&force=]`
+/// `POST /shoal/v1/volumes/release?service=&slot=[&force=][&zone=]`
 pub(super) async fn release(
     State(handle): State<AgentHandle>,
     parameters: Parameters,
@@ -253,7 +253,13 @@ pub(super) async fn release(
         slot: read_slot(&view, service, parameters.text("slot"))?,
         force: parameters.flag("force"),
     };
-    carry_out_and_answer(&handle, order, concern).await
+    answer_in(
+        zones::meant(&handle, &parameters, service, None),
+        &handle,
+        order,
+        concern,
+    )
+    .await
 }
 
 /// `POST /shoal/v1/volumes/adopt?service=&slot=&node=[&force=]`
@@ -306,7 +312,20 @@ pub(super) async fn carry_out_and_answer(
     order: Order,
     concern: Concern,
 ) -> Result<Response, ApiError> {
-    let receipt = carry_out(handle, order, concern).await?;
+    answer_in(None, handle, order, concern).await
+}
+
+/// The same for the data of a zone.
+async fn answer_in(
+    zone: Option<String>,
+    handle: &AgentHandle,
+    order: Order,
+    concern: Concern,
+) -> Result<Response, ApiError> {
+    let receipt = match zone {
+        Some(zone) => submit(handle, Command::InZone(zone, order), concern).await?,
+        None => carry_out(handle, order, concern).await?,
+    };
     let answer = body::json(&json!({ "ID": receipt.id, "Warnings": receipt.warnings }))?;
     Ok((receipt_headers(&receipt), answer).into_response())
 }

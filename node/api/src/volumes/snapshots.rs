@@ -9,7 +9,9 @@ use shoal_scheduler::order::{Order, OrderError};
 
 use super::carry_out_and_answer;
 use crate::{
-    backend::{handle::AgentHandle, lookup, lookup::Purpose, orders::Concern},
+    backend::{
+        handle::AgentHandle, lookup, lookup::Purpose, orders::Concern, requests::AgentRequest,
+    },
     http::{body, body::RawText, error::ApiError, query::Parameters},
 };
 
@@ -121,13 +123,26 @@ pub(crate) async fn file(
     )))
 }
 
-/// `GET /shoal/v1/recovery`: what happens to the data that has copies, and what endangers data.
-pub(crate) async fn recovery(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
+/// `GET /shoal/v1/recovery[?zone=]`: what happens to the data that has copies, and what endangers data.
+pub(crate) async fn recovery(
+    State(handle): State<AgentHandle>,
+    parameters: Parameters,
+) -> Result<Response, ApiError> {
     let storage = handle.volumes.storage().ok_or(ApiError::PageNotFound)?;
     let (view, mut overview) = (
         handle.view.borrow().clone(),
         storage.overview().borrow().clone(),
     );
+    if let Some(zone) = parameters.non_empty("zone") {
+        overview = handle
+            .request_for_all(|reply| AgentRequest::RecoveryInZone(zone.to_owned(), reply))
+            .await?;
+        overview.retain(|id| {
+            view.services
+                .get(id)
+                .is_some_and(|one| one.spec.is_per_zone())
+        });
+    }
     overview.retain(|service| view.services.contains_key(service));
     body::json(&overview)
 }

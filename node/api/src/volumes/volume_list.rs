@@ -2,6 +2,7 @@
 //!
 //! The registry says which slot uses which volume. Only the engines know the sizes, and which volumes stayed
 //! behind after a move. So this handler asks each machine that is up, unless the request has `homes-only=true`.
+//! With `zone=NAME`, it asks and lists only the machines of that zone.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ pub(crate) async fn list(
     if parameters.flag("homes-only") {
         return body::json(&handle.request(AgentRequest::Volumes).await?);
     }
-    body::json(&all(&handle).await?)
+    body::json(&in_zone(&handle, parameters.non_empty("zone")).await?)
 }
 
 /// `GET /shoal/v1/protection`
@@ -41,13 +42,20 @@ pub(crate) async fn protection(State(handle): State<AgentHandle>) -> Result<Resp
 
 /// Each volume on each machine.
 pub(crate) async fn all(handle: &AgentHandle) -> Result<Vec<Volume>, ApiError> {
+    in_zone(handle, None).await
+}
+
+async fn in_zone(handle: &AgentHandle, zone: Option<&str>) -> Result<Vec<Volume>, ApiError> {
     let mut volumes = handle.request(AgentRequest::Volumes).await?;
+    volumes.extend(handle.request(AgentRequest::VolumesOfZones).await?);
     let view = handle.view.borrow().clone();
     let own = handle.person.as_ref().and_then(|person| person.namespace());
+    let is_meant = |node| zone.is_none_or(|zone| zone == view.zone_of(node));
+    volumes.retain(|one| one.node_id.parse().ok().is_none_or(is_meant));
     let up = view
         .nodes
         .values()
-        .filter(|node| node.status == NodeStatus::Ready);
+        .filter(|node| node.status == NodeStatus::Ready && is_meant(node.id));
     let questions = up.map(|node| {
         let there = volumes
             .iter()
@@ -107,15 +115,28 @@ fn add(view: &ClusterView, node: NodeId, found: &FoundVolume, volumes: &mut Vec<
     let is_used = view.services.values().any(|one| {
         let mut mounts = one.spec.container().mounts.iter();
         let is_read = mounts.any(|mount| mount.read_only && mount.source == found.name);
-        // Only that zone knows whether a slot still needs it.
-        let is_of_other_zone = one.spec.is_per_zone() && view.is_distant(node);
+        // Only that zone and the head office know whether a slot still needs it.
+        let is_of_other_zone = view.other_zone(one.id, node).is_some_and(|zone| {
+            let mut slots = volumes
+                .iter()
+                .filter(|other| other.slot.is_some() && other.service == service);
+            !slots.any(|other| {
+                other
+                    .node_id
+                    .parse()
+                    .is_ok_and(|node| view.zone_of(node) == zone)
+            })
+        });
         one.spec.name == service && (one.spec.mode.is_global() || is_read || is_of_other_zone)
     });
     let name = view
         .nodes
         .get(&node)
         .map_or(id.as_str(), |node| node.hostname.as_str());
-    let first_used_at = found.copy_of.map(|at| rfc3339(Duration::from_millis(at)));
+    let first_used_at = found
+        .copy_of
+        .filter(|at| *at > 0)
+        .map(|at| rfc3339(Duration::from_millis(at)));
     volumes.push(Volume {
         name: harmless(&found.name),
         node_id: id.clone(),

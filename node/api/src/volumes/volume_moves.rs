@@ -1,7 +1,7 @@
 //! `/shoal/v1/volumes/move?service=&slot=`: moves a slot with its data to another node.
 
 use axum::{extract::State, response::Response};
-use shoal_api_types::objects::MoveEstimate;
+use shoal_api_types::objects::{MoveEstimate, SlotData};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     order::{Order, OrderError},
@@ -17,7 +17,7 @@ use crate::{
         orders::{Concern, dry_run},
         requests::AgentRequest,
     },
-    cluster::shoal::read_slot,
+    cluster::{shoal::read_slot, zones},
     http::{body, error::ApiError, query::Parameters},
 };
 
@@ -46,17 +46,34 @@ fn new_order(
     })
 }
 
+/// The zone that `&zone=` or `&node=` means.
+fn zone_of(handle: &AgentHandle, parameters: &Parameters) -> Option<String> {
+    let node = parameters
+        .non_empty("node")
+        .and_then(|_| node_of(handle, parameters).ok());
+    zones::meant(
+        handle,
+        parameters,
+        slot_of(handle, parameters).ok()?.0,
+        node,
+    )
+}
+
+async fn data_of(handle: &AgentHandle, parameters: &Parameters) -> Result<SlotData, ApiError> {
+    let slot = slot_of(handle, parameters)?;
+    let request = |reply| match zone_of(handle, parameters) {
+        Some(zone) => AgentRequest::DataInZone(zone, slot, reply),
+        None => AgentRequest::Data(slot, reply),
+    };
+    handle.request(request).await
+}
+
 /// `GET`: which node has the data, and how far its move has come.
 pub(crate) async fn inspect(
     State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let (service, slot) = slot_of(&handle, &parameters)?;
-    body::json(
-        &handle
-            .request(|reply| AgentRequest::Data((service, slot), reply))
-            .await?,
-    )
+    body::json(&data_of(&handle, &parameters).await?)
 }
 
 /// `POST` with `&node=[&rate=]`: orders the move. `rate` is in bytes per second.
@@ -75,7 +92,13 @@ pub(crate) async fn cancel(
     parameters: Parameters,
     concern: Concern,
 ) -> Result<Response, ApiError> {
-    carry_out_and_answer(&handle, new_order(&handle, &parameters, None)?, concern).await
+    super::answer_in(
+        zone_of(&handle, &parameters),
+        &handle,
+        new_order(&handle, &parameters, None)?,
+        concern,
+    )
+    .await
 }
 
 /// `GET .../plan` with `&node=`: checks the order, and tells the size of the data and the rate of the link.
@@ -83,19 +106,14 @@ pub(crate) async fn plan(
     State(handle): State<AgentHandle>,
     parameters: Parameters,
 ) -> Result<Response, ApiError> {
-    let ((service, slot), to) = (
-        slot_of(&handle, &parameters)?,
-        node_of(&handle, &parameters)?,
-    );
+    let to = node_of(&handle, &parameters)?;
     let order = new_order(&handle, &parameters, Some(to))?;
     let warnings = dry_run(
         &handle,
         vec![("the order would be refused".to_owned(), order)],
     )
     .await?;
-    let data = handle
-        .request(|reply| AgentRequest::Data((service, slot), reply))
-        .await?;
+    let data = data_of(&handle, &parameters).await?;
     let from = lookup::node(
         &handle.view.borrow(),
         data.node_id.as_deref().unwrap_or_default(),

@@ -54,7 +54,7 @@ pub(crate) async fn list(
         )
     });
     let mut groups: BTreeMap<_, Vec<Failure<'_>>> = BTreeMap::new();
-    for ((service, slot), failure) in failures::all(&view, now) {
+    for ((service, slot), failure) in failures::in_zone(&view, parameters.non_empty("zone"), now) {
         let is_slot = parameters
             .non_empty("slot")
             .is_none_or(|wanted| wanted == slot.to_string());

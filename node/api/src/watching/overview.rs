@@ -1,6 +1,7 @@
 //! `/shoal/v1/overview`: the whole cluster in one object, for the page, `shoal top` and scripts.
 //!
-//! What other machines use is not gossiped. This node asks them, and only while a client follows the overview.
+//! This node asks the machines of its zone what they use, and only while a client follows the overview. No question crosses
+//! an uplink: the machines of other zones report changes by themselves.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use axum::{
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use shoal_membership::NodeId;
-use shoal_scheduler::view::{NodeStatus, harmless};
+use shoal_scheduler::view::{ClusterView, NodeStatus, harmless};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -23,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{overview_object, overview_object::Usages};
 use crate::{
-    backend::handle::AgentHandle,
+    backend::{handle::AgentHandle, requests::AgentRequest},
     containers::container_search::get_from,
     http::{body, error::ApiError, streams},
     monitor::usage::Usage,
@@ -124,7 +125,27 @@ async fn ask_all(handle: &AgentHandle, usages: &watch::Sender<Usages>) {
         known.retain(|node, _| ready.contains(node));
         false
     });
-    let asked = stream::iter(ready).map(|node| async move { (node, ask(handle, node).await) });
+    let (distant, near): (Vec<_>, Vec<_>) =
+        ready.into_iter().partition(|node| view.is_distant(*node));
+    if !distant.is_empty() {
+        let reports = handle
+            .request_for_all(AgentRequest::Usages)
+            .await
+            .unwrap_or_default();
+        let read = |node| {
+            let usage = reports
+                .get(&node)
+                .and_then(|json| serde_json::from_slice(json).ok());
+            (
+                node,
+                usage
+                    .map(|usage| checked(&view, node, usage))
+                    .ok_or_else(|| "it is in another zone, and has not reported it".to_owned()),
+            )
+        };
+        usages.send_modify(|known| known.extend(distant.into_iter().map(read)));
+    }
+    let asked = stream::iter(near).map(|node| async move { (node, ask(handle, node).await) });
     let mut answers = asked.buffer_unordered(ASKED_MAX);
     while let Some((node, answer)) = answers.next().await {
         usages.send_modify(|known| drop(known.insert(node, answer)));
@@ -140,9 +161,13 @@ async fn ask(handle: &AgentHandle, node: NodeId) -> Result<Usage, String> {
         answer = timeout(ANSWER_TIME_MAX, get_from(handle, node, "/shoal/v1/usage")) => answer.map_err(|_| "it does not answer")?,
         _ = views.wait_for(|view| view.nodes.get(&node).is_none_or(|node| node.status == NodeStatus::Down)) => Err("it is down".to_owned()),
     };
-    let mut usage: Usage = serde_json::from_value(answer.map_err(|why| harmless(&why))?)
+    let usage: Usage = serde_json::from_value(answer.map_err(|why| harmless(&why))?)
         .map_err(|_| "its answer can't be read")?;
-    // Don't trust the answer: keep only that node's own tasks and links to known nodes, and limit the size.
+    Ok(checked(&view, node, usage))
+}
+
+/// Keeps only the node's own tasks and its links to known nodes, and limits the size.
+fn checked(view: &ClusterView, node: NodeId, mut usage: Usage) -> Usage {
     usage.tasks.retain(|task, _| {
         task.parse().is_ok_and(|task| {
             view.tasks
@@ -158,5 +183,5 @@ async fn ask(handle: &AgentHandle, node: NodeId) -> Result<Usage, String> {
     for disk in &mut usage.disks {
         disk.path = harmless(&disk.path.chars().take(200).collect::<String>());
     }
-    Ok(usage)
+    usage
 }

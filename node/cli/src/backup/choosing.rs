@@ -11,6 +11,7 @@ use shoal_api_types::{
 use shoal_client::error::CliError;
 use shoal_scheduler::spec::ServiceSpec;
 
+use super::zones::Zones;
 use crate::{
     format::{human, words::harmless},
     restoring::{Machine, Restore, job, read},
@@ -18,11 +19,13 @@ use crate::{
     snapshot::name_of,
 };
 
-/// The backup with this id, or else the newest complete one. Returns its id, too.
+/// The backup with this id, or else the newest complete one. Returns its id, too. With a zone, only that zone's parts are kept, and
+/// only they need to be complete.
 pub(super) async fn choose(
     session: &mut Session,
     repository: &Repository,
     id: Option<&str>,
+    zone: Option<&str>,
 ) -> Result<(String, Contents), CliError> {
     let listed: Vec<Summary> = job(
         session,
@@ -33,19 +36,30 @@ pub(super) async fn choose(
     )
     .await?;
     let mut newest_first = listed.iter().rev();
-    let found = newest_first.find(|one| id.map_or(one.is_complete, |id| id == one.id));
-    let which = id.map_or("no complete backup".to_owned(), |id| {
+    let zones = match zone {
+        Some(_) => Zones::read(session, repository).await?,
+        None => Zones::default(),
+    };
+    let is_whole = |one: &Summary| zone.map_or(one.is_complete, |zone| zones.has(&one.id, zone));
+    let found = newest_first.find(|one| id.map_or(is_whole(one), |id| id == one.id));
+    let of_zone = zone
+        .map(|zone| format!(" of zone {zone}"))
+        .unwrap_or_default();
+    let which = id.map_or(format!("no complete backup{of_zone}"), |id| {
         format!("no backup {id}")
     });
     let found = found.ok_or_else(|| {
         CliError::failed(format!("the repository has {which}: see shoal backup ls"))
     })?;
+    if let Some(zone) = zone.filter(|_| id.is_none()) {
+        super::zones::check_removals(session, (repository, zone), found, newest_first).await?;
+    }
     let age = human::ago(&found.taken_at, (session.now)()).to_lowercase();
     session.out.note(&format!(
         "Reading backup {}, made {age}",
         harmless(&found.id)
     ))?;
-    let contents: Contents = job(
+    let mut contents: Contents = job(
         session,
         None,
         &Job::ReadBackup {
@@ -54,6 +68,12 @@ pub(super) async fn choose(
         },
     )
     .await?;
+    if let Some(zone) = zone {
+        let mut parts = std::mem::take(&mut contents.parts);
+        parts.retain(|part| zones.of_part(part, &contents) == zone);
+        contents.parts = parts;
+        contents.missing.retain(|_| !is_whole(found));
+    }
     for missing in &contents.missing {
         session
             .out
@@ -171,11 +191,38 @@ pub(super) async fn restores(
 ) -> Result<Vec<Restore>, CliError> {
     let known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
     let mut restores: Vec<Restore> = Vec::new();
+    let zones = Zones::of(session, repository, contents).await?;
+    let specs = Vec::from_iter(
+        contents
+            .services
+            .iter()
+            .map(read)
+            .filter(ServiceSpec::is_per_zone),
+    );
     for part in contents.parts.iter().cloned() {
-        let Some(machine) =
-            machine_for(&part, contents, machines, only, &known, &restores).cloned()
+        let is_per_zone = part
+            .slots
+            .iter()
+            .any(|(name, _)| specs.iter().any(|spec| spec.name == *name));
+        // The boxes of two shops may have the same name.
+        let is_of_box = |zone: &str| {
+            part.slots.iter().any(|(_, slot)| slot.is_none())
+                && zone != shoal_scheduler::spec::zone::DEFAULT
+                && machines.iter().any(|one| one.zone() == zone)
+        };
+        let zone =
+            Some(zones.of_part(&part, contents)).filter(|zone| is_per_zone || is_of_box(zone));
+        let able = able_for(&part, zone, contents, machines);
+        let only = only.filter(|only| able.iter().any(|one| one.id == only.id));
+        let Some(machine) = machine_for(&part, contents, &able, only, &known, &restores).cloned()
         else {
             let name = part.volumes.first().map_or("", |one| &one.volume.name);
+            if let Some(zone) = zone {
+                session.out.note(&harmless(&format!(
+        "warning: no machine of zone {zone} can take the volume {name} now. To restore it later: shoal backup restore --zone {zone}"
+    )))?;
+                continue;
+            }
             let words = harmless(&format!(
                 "no manager that is up can take the volume {name} that {} had",
                 part.node
@@ -209,9 +256,38 @@ pub(super) async fn restores(
             fetch,
             id,
             taken_at: contents.taken_at,
+            zone: None,
+            backup: None,
         });
     }
     Ok(restores)
+}
+
+/// The machines among which one is chosen for a part. `zone`: the one that the part must stay in.
+fn able_for(
+    part: &Part,
+    zone: Option<&str>,
+    contents: &Contents,
+    machines: &[Machine],
+) -> Vec<Machine> {
+    if let Some(zone) = zone {
+        return crate::restoring::of_zone(machines, zone);
+    }
+    // A worker chooses its own name, so only its id shows that the data is its own.
+    let has_it = |id: &String| {
+        contents.node_names.get(id) == Some(&part.node)
+            && contents
+                .node_names
+                .values()
+                .filter(|name| **name == part.node)
+                .count()
+                == 1
+    };
+    let able = machines.iter().map(|one| Machine {
+        is_ready: one.is_ready || (one.is_up() && has_it(&one.id)),
+        ..one.clone()
+    });
+    able.collect()
 }
 
 /// The machine that gets a part's volumes. `None`: there is none. `known`: the volumes that the cluster has now.

@@ -6,11 +6,12 @@ mod repository;
 mod restore;
 mod schedule;
 mod settings;
+mod zones;
 
 use clap::{Args, Subcommand};
 use shoal_api_types::{
     contents::Summary,
-    jobs::{FileSource, Job},
+    jobs::{DataJob, FileSource, Job},
 };
 use shoal_client::error::CliError;
 
@@ -24,6 +25,7 @@ use super::{
     restoring::job,
     session::Session,
 };
+use crate::zone::ZoneArgs;
 
 const LAYOUT: Layout = Layout {
     table: "{{.ID}}\t{{.Created}}\t{{.Services}}\t{{.Volumes}}\t{{.LeftOut}}\t{{.State}}",
@@ -42,7 +44,7 @@ const LAYOUT: Layout = Layout {
 #[derive(Subcommand, Debug)]
 pub(crate) enum BackupCommand {
     /// Store the whole cluster with its data in a repository; creates the repository if needed
-    Create(RepositoryArgs),
+    Create(CreateArgs),
     /// List the backups in a repository
     #[command(visible_alias = "list")]
     Ls(LsArgs),
@@ -56,6 +58,17 @@ pub(crate) enum BackupCommand {
     Schedule(schedule::ScheduleArgs),
 }
 
+/// Options of `backup create`.
+#[derive(Args, Debug)]
+pub(crate) struct CreateArgs {
+    #[command(flatten)]
+    zone: ZoneArgs,
+    #[command(flatten)]
+    rate: zones::RateArgs,
+    #[command(flatten)]
+    repository: RepositoryArgs,
+}
+
 /// Options of `backup ls`.
 #[derive(Args, Debug)]
 pub(crate) struct LsArgs {
@@ -63,6 +76,8 @@ pub(crate) struct LsArgs {
     repository: RepositoryArgs,
     #[command(flatten)]
     list: ListArgs,
+    #[command(flatten)]
+    zone: ZoneArgs,
 }
 
 /// Options of `backup get`.
@@ -73,6 +88,8 @@ pub(crate) struct GetArgs {
     backup: Option<String>,
     #[command(flatten)]
     file: crate::snapshot::file::FileArgs,
+    #[command(flatten)]
+    zone: ZoneArgs,
     #[command(flatten)]
     repository: RepositoryArgs,
 }
@@ -90,20 +107,29 @@ pub(crate) async fn run(session: &mut Session, command: BackupCommand) -> Result
     }
 }
 
-async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliError> {
-    let (repository, _) = args.read(session).await?;
+async fn create(session: &mut Session, args: &CreateArgs) -> Result<(), CliError> {
+    let (zone, rate) = (args.zone.checked(session).await?, args.rate.limit);
+    let (repository, _) = args.repository.read(session).await?;
     session.out.note(&format!(
         "Backing up to {}. The first backup of large volumes takes long",
         repository::shown(&repository.location)
     ))?;
-    let summary: Summary = job(
-        session,
-        None,
-        &Job::CreateBackup {
-            repository: repository.clone(),
-        },
-    )
-    .await?;
+    let (zones, into) = (Vec::from_iter(zone.map(str::to_owned)), repository.clone());
+    let summary: Summary = match (zone, rate) {
+        (None, None) => job(session, None, &Job::CreateBackup { repository: into }).await?,
+        _ => {
+            job(
+                session,
+                None,
+                &DataJob::CreateFleetBackup {
+                    repository: into,
+                    zones,
+                    rate,
+                },
+            )
+            .await?
+        }
+    };
     repository::warn_of_same_disk(session, repository).await?;
     if summary.is_in_new_repository {
         session.out.note(repository::NEW_REPOSITORY)?;
@@ -118,7 +144,7 @@ async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliE
         .missing
         .iter()
         .map(|missing| format!("the backup lacks {}", harmless(missing)));
-    match summary.is_complete {
+    match summary.missing.is_empty() {
         true => Ok(()),
         false => Err(CliError::failed(missing.collect::<Vec<_>>().join("\n"))),
     }
@@ -126,7 +152,13 @@ async fn create(session: &mut Session, args: &RepositoryArgs) -> Result<(), CliE
 
 async fn get(session: &mut Session, args: &GetArgs) -> Result<(), CliError> {
     let (repository, _) = args.repository.read(session).await?;
-    let (_, contents) = choosing::choose(session, &repository, args.backup.as_deref()).await?;
+    let (_, contents) = choosing::choose(
+        session,
+        &repository,
+        args.backup.as_deref(),
+        args.zone.zone.as_deref(),
+    )
+    .await?;
     let volumes = contents.parts.iter().flat_map(|part| {
         let source = FileSource::Backup {
             repository: repository.clone(),
@@ -142,7 +174,20 @@ async fn get(session: &mut Session, args: &GetArgs) -> Result<(), CliError> {
 
 async fn ls(session: &mut Session, args: &LsArgs) -> Result<(), CliError> {
     let (repository, _) = args.repository.read(session).await?;
-    let listed: Vec<Summary> = job(session, None, &Job::ListBackups { repository }).await?;
+    let mut listed: Vec<Summary> = job(
+        session,
+        None,
+        &Job::ListBackups {
+            repository: repository.clone(),
+        },
+    )
+    .await?;
+    if let Some(zone) = &args.zone.zone {
+        let zones = zones::Zones::read(session, &repository).await?;
+        listed
+            .iter_mut()
+            .for_each(|one| one.is_complete = zones.has(&one.id, zone));
+    }
     let now = (session.now)();
     let rows = listed.into_iter().map(|one| {
         let state = if one.is_complete {

@@ -80,6 +80,9 @@ impl Objects {
                         .filter_map(|one| site_secret(one.spec.json())),
                 ),
             );
+            // A placeholder must exist before the values of its zones, or they would be sealed to other zones.
+            let (mut files, mut placeholders) = (Vec::from_iter(files), BTreeSet::new());
+            files.sort_by_cached_key(|spec| !file_spec(spec).is_per_zone());
             for spec in files {
                 if let Some(secret) = site_secret(spec).filter(|_| kind == Kind::Secret) {
                     // A cluster that has made keys of its own goes on with them.
@@ -99,6 +102,11 @@ impl Objects {
                     name,
                     found.map_or("", |one| one.id.as_str()),
                 );
+                placeholders.extend((is_used && file_spec(spec).is_per_zone()).then_some(name));
+                let is_used = is_used
+                    || name
+                        .rsplit_once('.')
+                        .is_some_and(|(of, _)| placeholders.contains(of));
                 match found {
                     _ if !(takes_all || is_used || certificates.iter().any(|one| one == name)) => {}
                     Some(_) => all.kept.push(format!("{} {name}", kind.word())),

@@ -3,6 +3,8 @@
 //! A restore checks its orders and fetches all data before its first change. While it makes the changes, configs mark
 //! how far it has come, so that the same command can go on after an interruption.
 
+mod zone;
+
 use clap::Args;
 use serde_json::{Value, json};
 use shoal_api_types::objects::{Me, spec};
@@ -10,7 +12,9 @@ use shoal_api_types::{contents::Contents, jobs::Job, repository::Repository};
 use shoal_client::{error::CliError, query::Target};
 use shoal_scheduler::spec::ServiceSpec;
 
+use super::zones::{self, RateArgs};
 use super::{choosing, objects::Objects, repository::RepositoryArgs, settings};
+use crate::zone::ZoneArgs;
 use crate::{
     file,
     format::words::harmless,
@@ -33,6 +37,10 @@ pub(crate) struct RestoreArgs {
     /// Replace services that exist; the data that they have now is kept as snapshots
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    zone: ZoneArgs,
+    #[command(flatten)]
+    rate: RateArgs,
     #[command(flatten)]
     repository: RepositoryArgs,
 }
@@ -60,7 +68,7 @@ impl Checked {
     async fn of(session: &mut Session, args: &RestoreArgs) -> Result<Self, CliError> {
         let (repository, _) = args.repository.read(session).await?;
         let (id, mut contents) =
-            choosing::choose(session, &repository, args.backup.as_deref()).await?;
+            choosing::choose(session, &repository, args.backup.as_deref(), None).await?;
         choosing::select(session, &mut contents, &args.services)?;
         let machines = restoring::machines(session).await?;
         let only = args
@@ -164,6 +172,9 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
             "this cluster is locked: an admin must unlock it for a restore",
         ));
     }
+    if let Some(zone) = args.zone.checked(session).await? {
+        return zone::restore(session, args, zone).await;
+    }
     let mut checked = Checked::of(session, args).await?;
     let (begun, placed) = (
         Mark::find(session, &checked.id, args, "begun").await?,
@@ -182,7 +193,10 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
         true => session
             .out
             .note("Going on with an interrupted restore, whose volumes are in place")?,
-        false => restoring::fetch(session, &checked.restores).await?,
+        false => {
+            zones::stage(session, &mut checked.restores, &checked.machines, args.rate).await?;
+            restoring::fetch(session, &checked.restores).await?;
+        }
     }
     let Checked {
         contents,
@@ -224,6 +238,8 @@ pub(super) async fn verify(
         services: Vec::new(),
         node: None,
         force: false,
+        zone: ZoneArgs::default(),
+        rate: RateArgs::default(),
     };
     let Checked {
         id,

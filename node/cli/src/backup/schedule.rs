@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use clap::Args;
 use serde_json::{Value, json};
 use shoal_api_types::{
-    jobs::{Job, Schedule},
+    jobs::{Job, RATE_LABEL, Schedule},
     objects::{File, FileContents, Info, spec},
     protection::LastBackup,
     repository::{Location, Repository},
@@ -43,10 +43,15 @@ pub(crate) struct ScheduleArgs {
     #[arg(long, conflicts_with = "every")]
     off: bool,
     #[command(flatten)]
+    rate: super::zones::RateArgs,
+    #[command(flatten)]
     repository: RepositoryArgs,
 }
 
 pub(super) async fn run(session: &mut Session, args: &ScheduleArgs) -> Result<(), CliError> {
+    if args.rate.limit.is_some() && args.every.is_none() {
+        return Err(CliError::usage("--limit needs --every"));
+    }
     let earlier = secrets(session).await?;
     match (args.every, args.off) {
         (None, false) => {
@@ -96,7 +101,7 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
         session.out.note(NEW_REPOSITORY)?;
     }
     super::repository::warn_of_same_disk(session, schedule.repository.clone()).await?;
-    store(session, &schedule, node).await
+    store(session, &schedule, node, args.rate.limit).await
 }
 
 async fn secrets(session: &Session) -> Result<Vec<File>, CliError> {
@@ -140,16 +145,33 @@ pub(super) async fn restore(
         }
     };
     let info: Info = session.client.get("/info").await?;
-    store(session, &schedule, info.swarm.node_id.clone()).await
+    let rate = secret
+        .labels
+        .get(RATE_LABEL)
+        .and_then(|rate| rate.parse().ok());
+    store(session, &schedule, info.swarm.node_id.clone(), rate).await
 }
 
 /// `node`: the id of the node that makes the backups.
-async fn store(session: &mut Session, schedule: &Schedule, node: String) -> Result<(), CliError> {
+async fn store(
+    session: &mut Session,
+    schedule: &Schedule,
+    node: String,
+    rate: Option<u64>,
+) -> Result<(), CliError> {
     let interval = quantity::duration_text(
         i64::try_from(Duration::from_secs(schedule.every).as_nanos()).unwrap_or(i64::MAX),
     );
+    let limit = rate
+        .map(|rate| {
+            format!(
+                ", at {} per second and zone",
+                shoal_options::size::show(rate)
+            )
+        })
+        .unwrap_or_default();
     let words = format!(
-        "every {interval} to {}, keeping {}",
+        "every {interval} to {}, keeping {}{limit}",
         shown(&schedule.repository.location),
         schedule.keep
     );
@@ -158,6 +180,9 @@ async fn store(session: &mut Session, schedule: &Schedule, node: String) -> Resu
         (SCHEDULE_LABEL.to_owned(), node),
         (WORDS_LABEL.to_owned(), words.clone()),
     ];
+    let labels = labels
+        .into_iter()
+        .chain(rate.map(|rate| (RATE_LABEL.to_owned(), rate.to_string())));
     let spec = file::spec(&name, labels, None, json!(schedule).to_string().as_bytes());
     let written = session.client.post("/secrets/create", Some(&spec)).await?;
     session

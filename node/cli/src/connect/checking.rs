@@ -12,7 +12,7 @@ use shoal_api_types::field_case::as_docker_writes;
 use shoal_scheduler::{
     access::{Grant, Quota, Renaming},
     payload::{FileRecord, NetworkRecord, TokenRecord},
-    registry::{Act, Write, kind},
+    registry::{Act, JoinTerms, Write, kind},
     spec::{ClusterSpec, FileSpec, NetworkSpec, NodeSpec, ServiceSpec},
 };
 
@@ -271,7 +271,15 @@ impl Asked {
                 }
                 ("POST", ["tokens"], kind::TOKEN, _) => {
                     let token: TokenRecord = read(write)?;
+                    let terms = JoinTerms::read(write.payload.as_deref());
                     is_only
+                        && terms
+                            == JoinTerms::new(
+                                self.parameter("zone").filter(|zone| !zone.is_empty()),
+                                self.parameter("worker").is_some_and(|flag| {
+                                    !["", "0", "no", "false", "none"].contains(&&*flag)
+                                }),
+                            )
                         && (token.ttl.unwrap_or(0), token.uses.map(u64::from))
                             == (number("ttl", 3600)?, number("uses", 1))
                 }

@@ -34,8 +34,11 @@ pub(crate) struct UpdateArgs {
     /// Move the node to this zone
     #[arg(long, value_parser = zone::parse)]
     zone: Option<String>,
+    /// Name of the node in the DNS; other nodes look it up when they have lost the node
+    #[arg(long, value_name = "NAME[:PORT]")]
+    dns_name: Option<String>,
     /// Only show which tasks would start, stop and move because of the new availability
-    #[arg(long, requires = "availability", conflicts_with_all = ["role", "label_add", "label_rm", "zone"])]
+    #[arg(long, requires = "availability", conflicts_with_all = ["role", "label_add", "label_rm", "zone", "dns_name"])]
     plan: bool,
     #[command(flatten)]
     write: WriteArgs,
@@ -75,6 +78,11 @@ pub(crate) struct RoleArgs {
 pub(super) async fn run(session: &mut Session, mut args: UpdateArgs) -> Result<(), CliError> {
     args.label_add
         .extend(args.zone.take().map(|name| (zone::LABEL.to_owned(), name)));
+    args.label_add.extend(
+        args.dns_name
+            .take()
+            .map(|name| (shoal_scheduler::spec::NodeSpec::DNS_LABEL.to_owned(), name)),
+    );
     let target = node_target(session, &args.node).await?;
     let node: Node = session.client.get(&target).await?;
     let spec = changed(node.spec.json().clone(), &args)?;

@@ -124,6 +124,12 @@ fn replicas(service: &Service, now: jiff::Timestamp) -> String {
                 .replicated_job
                 .and_then(|job| job.total_completions)
                 .unwrap_or(0);
+            let zones = if service.spec.is_per_zone() {
+                desired / service.spec.mode.slots().max(1)
+            } else {
+                1
+            };
+            let total = total.saturating_mul(zones);
             format!("{count} ({}/{total} completed)", status.completed_tasks)
         }
         "global job" => {

@@ -52,7 +52,7 @@ impl FileArgs {
                 "several"
             };
             return Err(CliError::failed(harmless(&format!(
-                "{} names {count} of these volumes: {names}. Write SERVICE:/PATH or VOLUME/PATH",
+                "{} names {count} of these volumes: {names}. Write SERVICE:/PATH or VOLUME/PATH. For a backup of several zones, add --zone",
                 self.path
             ))));
         };

@@ -7,13 +7,13 @@ use shoal_api_types::{
     jobs::{Job, ListedSnapshot},
     objects::Volume,
 };
-use shoal_client::error::CliError;
+use shoal_client::{error::CliError, query::Target};
 use shoal_scheduler::{
     task::Slot,
     volume::{SavedVolume, saved_volumes, short_id},
 };
 
-use super::{all, find, name_of, own_zone, seconds_of};
+use super::{all, find, name_of, seconds_of};
 use crate::{
     format::words::harmless,
     restoring::{self, Machine, Restore},
@@ -61,9 +61,18 @@ pub(crate) async fn plan(
     node: Option<&str>,
     earlier: &[Value],
 ) -> Result<(Restore, Vec<Value>), CliError> {
-    let zone = own_zone(session, keeper, found).await?;
     let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
-    let mut known: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
+    let is_per_zone = restoring::service(session, name)
+        .await?
+        .is_some_and(|one| one.spec.is_per_zone());
+    let zone = is_per_zone.then(|| keeper.zone());
+    if let Some(zone) = zone {
+        restoring::check_zone(session, zone).await?;
+    }
+    let mut known: Vec<Volume> = session
+        .client
+        .get(Target::new("/shoal/v1/volumes").maybe("zone", zone))
+        .await?;
     let is_writer = |one: &Volume| match earlier {
         [] => !one.is_left,
         _ => {
@@ -101,7 +110,13 @@ pub(crate) async fn plan(
         ))));
     }
     let mut machines = restoring::machines(session).await?;
-    machines.retain(|one| zone.is_none_or(|zone| zone == crate::zone::of(&one.object)));
+    if let Some(zone) = zone {
+        machines = restoring::of_zone(&machines, zone);
+    }
+    // A worker may get back what it has set aside.
+    for one in machines.iter_mut().filter(|one| one.id == keeper.id) {
+        one.is_ready = one.is_up();
+    }
     let is_free = |machine: &&Machine| {
         Some(machine.id.as_str()) == home || known.iter().all(|one| one.node_id != machine.id)
     };
@@ -134,6 +149,8 @@ pub(crate) async fn plan(
         fetch,
         id: short_id(&found.name),
         taken_at: seconds_of(found),
+        zone: zone.map(str::to_owned),
+        backup: None,
     };
     Ok((restore, specs))
 }

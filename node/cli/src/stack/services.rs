@@ -127,16 +127,6 @@ impl<'a> StackService<'a> {
         self.known.map(|known| known.id.as_str())
     }
 
-    /// The service, if nobody has changed its spec since it was read. Its version also grows when an earlier update ends.
-    async fn with_same_spec(&self, session: &Session) -> Option<Service> {
-        let known = self.known?;
-        let target = Target::new("/services")
-            .segment(&known.id)
-            .with("as-written", true);
-        let now: Service = session.client.get(target).await.ok()?;
-        (now.spec.json() == known.spec.json()).then_some(now)
-    }
-
     /// Creates or updates the service. Returns its id.
     pub(super) async fn put(
         &self,
@@ -155,25 +145,17 @@ impl<'a> StackService<'a> {
             }
         };
         session.out.line(&line)?;
-        let post = async |target| {
-            session
-                .client
-                .post_with(&target, &self.spec, self.credentials.clone())
-                .await
-        };
-        let mut written = post(target).await;
-        if written
-            .as_ref()
-            .is_err_and(|error| error.to_string().contains("out of sequence"))
-            && let Some(now) = self.with_same_spec(session).await
-        {
-            written = post(Target::update("/services", &now, write)).await;
-        }
+        let written = session
+            .client
+            .post_with(&target, &self.spec, self.credentials.clone())
+            .await;
         let written = written.map_err(|error| match error {
-                        CliError::Failed(message) if message.contains("out of sequence") => CliError::failed(format!(
-                "service {}: {message}: somebody else has changed it at the same time. Look at the change, and try again", self.name)),
-CliError::Failed(message) => {
-                CliError::failed(format!("service {}: {message}", self.name))
+            CliError::Failed(message) => {
+                let advice = match message.contains("out of sequence") {
+                    true => ": somebody else has changed it at the same time. Look at the change, and try again",
+                    false => "",
+                };
+                CliError::failed(format!("service {}: {message}{advice}", self.name))
             }
             other => other,
         })?;

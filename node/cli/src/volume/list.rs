@@ -6,7 +6,7 @@ use shoal_api_types::{
     objects::Volume,
     protection::{Protection, VolumeStatus},
 };
-use shoal_client::error::CliError;
+use shoal_client::{error::CliError, query::Target};
 use shoal_options::size;
 
 use crate::{
@@ -17,6 +17,7 @@ use crate::{
     },
     session::Session,
     snapshot::name_of,
+    zone::ZoneArgs,
 };
 
 const LAYOUT: Layout = Layout {
@@ -35,14 +36,25 @@ const LAYOUT: Layout = Layout {
     quiet: "Name",
 };
 
-pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), CliError> {
-    let volumes: Vec<Volume> = session.client.get("/shoal/v1/volumes").await?;
+pub(super) async fn run(
+    session: &mut Session,
+    args: ListArgs,
+    zone: &ZoneArgs,
+) -> Result<(), CliError> {
+    let zone = zone.checked(session).await?;
+    let volumes: Vec<Volume> = session
+        .client
+        .get(Target::new("/shoal/v1/volumes").maybe("zone", zone))
+        .await?;
     // Older agents lack this route.
-    let protection: Protection = session
+    let mut protection: Protection = session
         .client
         .find("/shoal/v1/protection")
         .await?
         .unwrap_or_default();
+    protection
+        .volumes
+        .retain(|one| zone.is_none() || volumes.iter().any(|volume| volume.node == one.node));
     let now = (session.now)();
     let rows = volumes.iter().map(|volume| {
         let (service, slot) = (volume.service.as_str(), volume.slot());
@@ -58,6 +70,7 @@ pub(super) async fn run(session: &mut Session, args: ListArgs) -> Result<(), Cli
                 volume.used_by.as_deref().unwrap_or_default().join(",")
             }
             true => service.to_owned(),
+            false if status.slot.contains('@') => format!("{service}.{}", status.slot),
             false => format!("{service}.{slot}"),
         };
         let bytes = volume.bytes;

@@ -11,13 +11,19 @@ use shoal_client::{
 use shoal_options::values::WriteArgs;
 
 use super::{format::rows::ListArgs, session::Session};
+use crate::zone::ZoneArgs;
 
 /// Subcommands of `volume`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum VolumeCommand {
     /// List the local volumes of services on all machines, and those that were left behind
     #[command(visible_alias = "list")]
-    Ls(ListArgs),
+    Ls {
+        #[command(flatten)]
+        list: ListArgs,
+        #[command(flatten)]
+        zone: ZoneArgs,
+    },
     /// Move a slot to another node, with its data
     #[command(visible_alias = "mv")]
     Move(moving::MoveArgs),
@@ -42,6 +48,8 @@ pub(crate) struct ReleaseArgs {
     /// with an empty volume
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    zone: ZoneArgs,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -80,12 +88,13 @@ pub(crate) struct RmArgs {
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, command: VolumeCommand) -> Result<(), CliError> {
     match command {
-        VolumeCommand::Ls(args) => list::run(session, args).await,
+        VolumeCommand::Ls { list, zone } => list::run(session, list, &zone).await,
         VolumeCommand::Move(args) => moving::run(session, &args).await,
         VolumeCommand::Release(args) => {
             let target = Target::new("/shoal/v1/volumes/release")
                 .with("service", &args.service)
                 .with("slot", args.slot)
+                .maybe("zone", args.zone.zone)
                 .maybe("force", args.force.then_some("true"))
                 .concern(args.write);
             order(session, &target, &args.service, args.slot).await

@@ -42,6 +42,9 @@ pub(crate) struct MoveArgs {
     /// Cancel a move that is under way; the task runs on where it is
     #[arg(long, conflicts_with_all = ["node", "plan", "limit"])]
     cancel: bool,
+    /// With --cancel: the zone of the move, for a service that runs in each zone
+    #[arg(long, requires = "cancel", conflicts_with = "node", value_parser = shoal_scheduler::spec::zone::parse)]
+    zone: Option<String>,
     /// Don't wait until the data has moved
     #[arg(short, long)]
     detach: bool,
@@ -54,6 +57,7 @@ impl MoveArgs {
         Target::new(path)
             .with("service", &self.service)
             .with("slot", self.slot)
+            .maybe("zone", self.zone.as_ref())
     }
 }
 
@@ -130,7 +134,10 @@ async fn follow(
     let started = Instant::now();
     let (mut shown, mut seen_at) = (String::new(), started);
     loop {
-        let data: SlotData = session.client.get(args.target(PATH)).await?;
+        let data: SlotData = session
+            .client
+            .get(args.target(PATH).with("node", to))
+            .await?;
         let current = data.current_move.unwrap_or_default();
         let message = harmless(&current.message);
         let is_own = current.order.to_string() == order;

@@ -126,7 +126,7 @@ async fn explain_crashes(
     screen: &mut Screen,
 ) -> Result<(), CliError> {
     let services: Vec<&str> = wait.services.iter().map(String::as_str).collect();
-    for failure in failures::fetch(session, &services, None).await {
+    for failure in failures::fetch(session, &services, None, None).await {
         let is_new = failure.seconds_ago <= crashes.age().as_secs();
         if is_new || (failure.is_failing && failure.exit_code.is_some()) {
             let cause = format!("{} {}", failure.service_id, failure.reason);

@@ -294,6 +294,9 @@ impl ServiceSnapshot {
                 .saturating_sub(offline.iter().map(|(_, one)| one.running).sum());
             return;
         }
+        if self.is_scheduled {
+            return;
+        }
         self.wanted = online.iter().map(|(_, one)| one.wanted).sum();
         self.running = online
             .iter()

@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_api_types::{
-    contents::{Contents, SavedImage, Summary},
+    contents::{Contents, Part, SavedImage, Summary},
     protection::{Saved, left_out},
     repository::Repository,
 };
 use shoal_host::entropy;
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     view::ClusterView,
     volume::{self, CopyFailure},
 };
 
-use super::{FILE, TAG, images, objects, volumes};
+use super::{FILE, TAG, ZONE_TAG, images, objects, storing, volumes};
 use crate::{
     Shared, schedule,
     snapshots::{
@@ -24,10 +25,26 @@ use crate::{
     wire::Request,
 };
 
+/// How a backup treats the zones.
+#[derive(Default)]
+pub(crate) struct Fleet {
+    /// Only the volumes in these zones. Empty: all.
+    pub(crate) zones: Vec<String>,
+    /// The limit for each uplink, in bytes per second.
+    pub(crate) rate: Option<u64>,
+}
+
+impl Fleet {
+    fn has(&self, zone: &str) -> bool {
+        self.zones.is_empty() || self.zones.iter().any(|one| one == zone)
+    }
+}
+
 /// Makes a backup for a user. Creates the repository if needed, but not in place of the schedule's.
 pub(crate) async fn create(
     shared: &Shared,
     repository: &Repository,
+    fleet: &Fleet,
 ) -> Result<Summary, CopyFailure> {
     if shared.is_locked() {
         return Err(CopyFailure::lasting(crate::LOCKED.to_owned()));
@@ -43,7 +60,7 @@ pub(crate) async fn create(
     let seals = scheduled.is_some_and(|one| one.sealing_key.is_some() && one.repository_id == id);
     Ok(Summary {
         is_in_new_repository: is_new,
-        ..store(restic, &id, &[], seals).await?
+        ..store(restic, &id, &[], seals, fleet).await?
     })
 }
 
@@ -54,6 +71,7 @@ pub(super) async fn store(
     id: &str,
     tags: &[String],
     seals: bool,
+    fleet: &Fleet,
 ) -> Result<Summary, CopyFailure> {
     let (shared, view) = (restic.0, restic.0.view.borrow().clone());
     shared
@@ -62,30 +80,37 @@ pub(super) async fn store(
     let own: [u8; 8] = entropy::bytes().map_err(|error| CopyFailure::lasting(error.to_string()))?;
     let own = format!("backup={}", hex::encode(own));
     let mut contents = objects::collect(shared, &view, seals).await;
-    add_volumes(restic, &view, &own, &mut contents).await;
+    let Added {
+        zones,
+        saved,
+        lacking,
+    } = add_volumes(restic, &view, (&own, fleet), &mut contents).await;
     add_images(restic, &view, &own, &mut contents).await;
     name_the_rest(shared, &view, &mut contents).await;
     let (services, volumes) = (
         contents.services.len(),
         contents.parts.iter().map(|part| part.volumes.len()).sum(),
     );
+    let missing = contents.missing.clone();
+    contents.missing.extend(
+        (!fleet.zones.is_empty())
+            .then(|| format!("all volumes outside of {}", fleet.zones.join(", "))),
+    );
     let (is_complete, left_out_count) = (contents.missing.is_empty(), contents.left_out.len());
     let all = format!(
         "{TAG},{own},services={services},volumes={volumes},left-out={left_out_count},complete={is_complete}"
     );
-    let all = [&[all], tags].concat().join(",");
+    let all = [&[all], tags, &zones].concat().join(",");
     // This can't fail: the contents are plain data with string keys.
     let input = zeroize::Zeroizing::new(serde_json::to_vec_pretty(&contents).unwrap_or_default());
-    let backup = restic
-        .back_up(Run {
-            input: &input,
-            ..Run::of(["--stdin", "--stdin-filename", FILE, "--tag", &all])
-        })
-        .await?;
+    let backup = add_description(restic, &input, &all, contents.taken_at).await?;
     note_saved(
         shared,
-        &contents,
-        id,
+        (&saved, &lacking),
+        Saved {
+            at: contents.taken_at,
+            repository: id.to_owned(),
+        },
         &volumes::on_same_disk(shared, restic.1).await,
     );
     // If this fails, the drafts stay in the repository. They need little space, and no backup refers to them.
@@ -96,45 +121,158 @@ pub(super) async fn store(
         volumes,
         is_complete,
         left_out_count: Some(left_out_count),
-        missing: contents.missing,
+        missing,
         left_out: contents.left_out,
         ..Summary::default()
     })
 }
 
+/// Makes the snapshot that describes a backup. It gets the time of the backup's start, in seconds since 1970. So a backup that has
+/// waited for a shop does not count as newer than its data.
+async fn add_description(
+    restic: Restic<'_>,
+    input: &[u8],
+    tags: &str,
+    began_at: u64,
+) -> Result<String, CopyFailure> {
+    let time = jiff::Timestamp::from_second(began_at.cast_signed()).unwrap_or_default();
+    let time = time.strftime("%Y-%m-%d %H:%M:%S").to_string();
+    let mut in_utc = restic.1.clone();
+    in_utc.variables.insert("TZ".to_owned(), "UTC".to_owned());
+    let run = Run::of([
+        "--stdin",
+        "--stdin-filename",
+        FILE,
+        "--tag",
+        tags,
+        "--time",
+        &time,
+    ]);
+    Restic(restic.0, &in_utc)
+        .back_up(Run { input, ..run })
+        .await
+}
+
+/// A volume of a slot: its node, its name, and its [`Saved::key`].
+type Place = (NodeId, String, String);
+
+/// Which volumes a backup has got.
+struct Added {
+    /// The tags for the zones and machines of which it has parts.
+    zones: Vec<String>,
+    saved: Vec<Place>,
+    lacking: Vec<Place>,
+}
+
+fn is_per_zone(view: &ClusterView, service: &str) -> bool {
+    view.services
+        .values()
+        .any(|one| one.spec.name == service && one.spec.is_per_zone())
+}
+
+fn places_of(view: &ClusterView, node: NodeId, part: &Part) -> Vec<Place> {
+    let places = part.slots.iter().flat_map(|(service, slot)| {
+        let slot = match slot {
+            Some(slot) if is_per_zone(view, service) => format!("{slot}@{}", view.zone_of(node)),
+            Some(slot) => slot.to_string(),
+            None => part.node.clone(),
+        };
+        part.names()
+            .into_iter()
+            .map(move |name| (node, name.clone(), Saved::key(service, &slot, &name)))
+    });
+    places.collect()
+}
+
 async fn add_volumes(
-    Restic(shared, repository): Restic<'_>,
+    restic: Restic<'_>,
     view: &ClusterView,
-    tag: &str,
+    (tag, fleet): (&str, &Fleet),
     contents: &mut Contents,
-) {
-    let mut results = Vec::new();
-    for app in volumes::by_app(view, volumes::parts(view, &mut contents.left_out)) {
-        let storing = shared
-            .meetings
-            .hold(shared.me().to_string(), app.len(), |index, seat| {
-                volumes::back_up(shared, repository, &app[index], tag.to_owned(), seat)
-            });
-        results.extend(storing.await.into_iter().zip(app));
+) -> Added {
+    let data = restic.0.data.borrow().clone();
+    let parts = volumes::parts(view, &data, &mut contents.left_out);
+    let (wanted, mut others): (Vec<_>, Vec<_>) = parts
+        .into_iter()
+        .partition(|(node, ..)| fleet.has(view.zone_of(*node)));
+    let mut zones = BTreeSet::from_iter(wanted.iter().map(|(node, ..)| view.zone_of(*node)));
+    for (service, zone, node) in
+        volumes::without_parts(view, &wanted).filter(|(_, zone, _)| fleet.has(zone))
+    {
+        zones.remove(zone);
+        let (list, why) = match (
+            view.zone_of(view.this_node) == view.main_zone(),
+            view.is_offline(node),
+        ) {
+            (true, true) => (&mut contents.missing, "the zone is offline"),
+            (true, false) => (
+                &mut contents.left_out,
+                "none of its machines is known to have them",
+            ),
+            (false, _) => (&mut contents.missing, "make the backup at the head office"),
+        };
+        list.push(format!(
+            "the volumes of service {service} in zone {zone}: {why}"
+        ));
     }
-    for (stored, (_, mut part, _)) in results {
+    let mut saved = Vec::new();
+    for storing::Transfer {
+        part: (node, part, care),
+        stored,
+        ..
+    } in storing::all(restic, view, wanted, tag, fleet.rate).await
+    {
         match stored {
-            Ok(id) => {
-                part.snapshot = id;
-                contents.parts.push(part);
+            Ok(snapshot) => {
+                saved.extend(places_of(view, node, &part));
+                contents.parts.push(Part { snapshot, ..part });
             }
             Err(failure) => {
+                let zone = view.zone_of(node);
+                let place = if view.is_distant(node) {
+                    format!("{} in zone {zone}", part.node)
+                } else {
+                    part.node.clone()
+                };
                 contents.missing.push(format!(
-                    "volume {} on {}: {}",
+                    "volume {} on {place}: {}",
                     part.names().join(", "),
-                    part.node,
                     failure.reason
                 ));
-                contents
-                    .without_data
-                    .extend(part.slots.into_iter().map(|(service, _)| service));
+                zones.remove(zone);
+                others.push((node, part, care));
             }
         }
+    }
+    // One zone must not keep a service from being restored in all others.
+    let services = others
+        .iter()
+        .flat_map(|(_, part, _)| &part.slots)
+        .map(|(service, _)| service);
+    contents.without_data.extend(
+        services
+            .filter(|service| !is_per_zone(view, service))
+            .cloned(),
+    );
+    let machines = saved.iter().filter(|_| view.uses_zones());
+    let machines = BTreeSet::from_iter(
+        machines.map(|(node, ..)| format!("{}{}/{node}", super::MACHINE_TAG, view.zone_of(*node))),
+    );
+    Added {
+        zones: BTreeSet::from_iter(saved.iter().map(|(node, ..)| view.zone_of(*node)))
+            .into_iter()
+            .filter(|_| view.uses_zones())
+            .map(|zone| match zones.contains(zone) {
+                true => format!("{ZONE_TAG}{zone}"),
+                false => format!("{}{zone}", super::PARTLY_TAG),
+            })
+            .chain(machines)
+            .collect(),
+        saved,
+        lacking: others
+            .iter()
+            .flat_map(|(node, part, _)| places_of(view, *node, part))
+            .collect(),
     }
 }
 
@@ -222,27 +360,6 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
                 .map(ToString::to_string),
         );
     }
-    for service in view.services.values().filter(|one| {
-        one.spec.is_per_zone()
-            && one
-                .spec
-                .container()
-                .mounts
-                .iter()
-                .any(|mount| mount.is_local_data())
-    }) {
-        let is_elsewhere = !service.spec.mode.is_global()
-            && view
-                .tasks
-                .values()
-                .any(|task| task.report.service == service.id && view.is_distant(task.node));
-        contents.left_out.extend(is_elsewhere.then(|| {
-            format!(
-                "the volumes of service {} in other zones: make a backup on a manager of each",
-                service.spec.name
-            )
-        }));
-    }
     let data = shared.data.borrow().clone();
     for one in &data.volumes {
         if one.is_left
@@ -263,36 +380,28 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
 }
 
 /// `beside`: the volumes of this machine that the backup does not protect, because it is on their disk.
-fn note_saved(shared: &Shared, contents: &Contents, repository: &str, beside: &[String]) {
-    let me = shared.own_name();
+fn note_saved(
+    shared: &Shared,
+    (saved, lacking): (&[Place], &[Place]),
+    backup: Saved,
+    beside: &[String],
+) {
+    let me = shared.me();
     shared.update_report(|report| {
         let earlier = report.saved.clone();
-        report.saved.retain(|key, _| {
-            contents
-                .without_data
-                .iter()
-                .any(|service| key.starts_with(&format!("{service}/")))
-        });
-        for part in &contents.parts {
-            for (service, slot) in &part.slots {
-                let slot = slot.map_or_else(|| part.node.clone(), |slot| slot.to_string());
-                let saved = Saved {
-                    at: contents.taken_at,
-                    repository: repository.to_owned(),
-                };
-                for name in part.names() {
-                    let key = Saved::key(service, &slot, &name);
-                    let protecting = match part.node == me && beside.contains(&name) {
-                        true => earlier
-                            .get(&key)
-                            .filter(|other| other.repository != repository),
-                        false => Some(&saved),
-                    };
-                    report
-                        .saved
-                        .extend(protecting.map(|saved| (key, saved.clone())));
-                }
-            }
+        report
+            .saved
+            .retain(|key, _| lacking.iter().any(|(.., other)| other == key));
+        for (node, name, key) in saved {
+            let protecting = match *node == me && beside.contains(name) {
+                true => earlier
+                    .get(key)
+                    .filter(|other| other.repository != backup.repository),
+                false => Some(&backup),
+            };
+            report
+                .saved
+                .extend(protecting.map(|saved| (key.clone(), saved.clone())));
         }
     });
 }

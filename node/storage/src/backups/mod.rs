@@ -6,9 +6,14 @@
 pub(super) mod creating;
 pub(super) mod images;
 pub(super) mod objects;
+mod retention;
 pub(super) mod scheduled;
 pub(super) mod secrets;
+pub(super) mod staging;
+mod storing;
 pub(super) mod volumes;
+
+use std::collections::BTreeMap;
 
 use shoal_api_types::contents::{Contents, Summary};
 use shoal_scheduler::volume::CopyFailure;
@@ -17,10 +22,17 @@ use super::snapshots::{
     checking::Extent,
     restic::{Restic, Run},
 };
+use crate::snapshots::restic::Listed;
 
 /// The tag of the snapshots that describe a backup, and the name of their only file.
 const TAG: &str = "shoal-backup";
 const FILE: &str = "shoal.json";
+/// A part has this tag with its zone, and a backup with each zone of which it has all parts.
+const ZONE_TAG: &str = "zone=";
+/// A backup has this tag with each zone of which it has only some parts.
+const PARTLY_TAG: &str = "partly=";
+/// A backup of a fleet has this tag with `ZONE/NODE` for each machine of which it has a part.
+const MACHINE_TAG: &str = "machine=";
 
 /// The backups in a repository, the oldest first.
 pub(super) async fn list(restic: Restic<'_>) -> Result<Vec<Summary>, CopyFailure> {
@@ -43,6 +55,41 @@ pub(super) async fn list(restic: Restic<'_>) -> Result<Vec<Summary>, CopyFailure
         }
     });
     Ok(summaries.collect())
+}
+
+/// The zones in the tags of each snapshot.
+pub(super) async fn zones(
+    restic: Restic<'_>,
+) -> Result<BTreeMap<String, Vec<String>>, CopyFailure> {
+    let listed = restic.list().await?;
+    Ok(listed
+        .iter()
+        .map(|one| {
+            (
+                one.short_id.clone(),
+                zones_of(one).map(str::to_owned).collect(),
+            )
+        })
+        .collect())
+}
+
+/// The id of the newest backup that is the last one with the data of a removed machine of this zone.
+pub(super) async fn last_before_removal(
+    restic: Restic<'_>,
+    zone: &str,
+) -> Result<Option<String>, CopyFailure> {
+    let (listed, view) = (restic.list().await?, restic.0.view.borrow().clone());
+    let mut all = retention::last_of_removed(listed.iter(), &view).into_iter();
+    Ok(all
+        .rfind(|(other, _)| *other == zone)
+        .map(|(_, id)| id.to_owned()))
+}
+
+fn zones_of(snapshot: &Listed) -> impl Iterator<Item = &str> {
+    snapshot
+        .tags
+        .iter()
+        .filter_map(|tag| tag.strip_prefix(ZONE_TAG))
 }
 
 /// What the backup with this id has.

@@ -6,7 +6,7 @@
 use std::{io::Write, time::Duration};
 
 use shoal_api_types::{
-    jobs::Schedule,
+    jobs::{RATE_LABEL, Schedule},
     protection::{LastBackup, schedule_secret},
     repository::Location,
 };
@@ -17,14 +17,14 @@ use shoal_scheduler::{
 };
 use tokio::time::sleep;
 
-use super::{TAG, creating, secrets::Derived, volumes};
+use super::{creating, secrets::Derived, volumes};
 use crate::{
     Shared,
     schedule::{current, missing},
     snapshots::{
         checking,
         checking::Extent,
-        restic::{Listed, Restic, Run},
+        restic::{Restic, Run},
     },
     wire::Request,
 };
@@ -85,10 +85,12 @@ async fn add_password(restic: Restic<'_>, password: &str) -> Result<(), CopyFail
 
 /// Whether a scheduled backup would send exactly this request to this node.
 pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
-    let Some((_, schedule)) = current(shared) else {
-        return false;
+    let (view, schedule) = (shared.view.borrow().clone(), current(shared));
+    let is_scheduled = |repository: &shoal_api_types::repository::Repository| {
+        schedule
+            .as_ref()
+            .is_some_and(|(_, one)| one.repository == *repository)
     };
-    let view = shared.view.borrow().clone();
     match request {
         Request::BackUp {
             repository,
@@ -96,8 +98,11 @@ pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
             care,
             ..
         } => {
-            let mut parts = volumes::parts(&view, &mut Vec::new()).into_iter();
-            *repository == schedule.repository
+            let mut parts = volumes::parts(&view, &Default::default(), &mut Vec::new()).into_iter();
+            // A worker can't read the schedule.
+            let is_staged = schedule_secret(&view).is_some()
+                && *repository == super::staging::on(view.this_node, names);
+            (is_staged || is_scheduled(repository))
                 && parts.any(|(node, part, own)| {
                     node == view.this_node && part.names() == *names && own == *care
                 })
@@ -105,7 +110,7 @@ pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
         Request::BackUpImage {
             repository, image, ..
         } => {
-            *repository == schedule.repository
+            is_scheduled(repository)
                 && view
                     .services
                     .values()
@@ -181,14 +186,22 @@ async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Resul
         return Err(CopyFailure::lasting("another repository is in place of the schedule's. Mount the right disk, or set the schedule again".to_owned()));
     }
     let seals = schedule.sealing_key.is_some() || shared.is_locked();
-    let summary = creating::store(restic, &found, std::slice::from_ref(&tag), seals).await?;
+    let rate = schedule_secret(&shared.view.borrow())
+        .and_then(|secret| secret.spec.labels.get(RATE_LABEL)?.parse().ok());
+    let fleet = creating::Fleet {
+        zones: Vec::new(),
+        rate,
+    };
+    let summary =
+        creating::store(restic, &found, std::slice::from_ref(&tag), seals, &fleet).await?;
     id.clone_from(&summary.id);
     let check = shared.data.borrow().check_of_backups(&found).cloned();
     // In a damaged repository, an old backup may be the only good one.
     if check.is_none_or(|check| check.is_damaged || checking::is_due(&check)) {
         super::read_back(restic, &found, Extent::NextPart(PARTS_MAX)).await?;
     }
-    let old = outdated(&restic.list().await?, &tag, schedule.keep, id);
+    let (listed, view) = (restic.list().await?, shared.view.borrow().clone());
+    let old = super::retention::outdated(&listed, &view, &tag, schedule.keep, id);
     let failure = |failure: CopyFailure| {
         CopyFailure::lasting(format!("can't delete old backups: {}", failure.reason))
     };
@@ -201,52 +214,5 @@ async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Resul
             "it lacks {}",
             summary.missing.join("; ")
         ))),
-    }
-}
-
-/// The snapshots of the backups with this tag that are neither among the last `keep` ones, nor among the last `keep`
-/// complete ones. The backup with the id `newest` always stays, because clocks may be wrong.
-fn outdated(listed: &[Listed], tag: &str, keep: usize, newest: &str) -> Vec<String> {
-    let has = |one: &Listed, tag: &str| one.tags.iter().any(|it| it == tag);
-    let backups = listed
-        .iter()
-        .rev()
-        .filter(|one| has(one, TAG) && has(one, tag));
-    let (mut all, mut complete) = (0, 0);
-    let old = backups.filter(|one| {
-        let is_complete = has(one, "complete=true");
-        let newer = if is_complete { complete } else { all };
-        let is_old = newer >= keep.max(1) && one.short_id != newest;
-        (all, complete) = (all + 1, complete + usize::from(is_complete));
-        is_old
-    });
-    let old: Vec<&str> = old.filter_map(|one| one.tag("backup")).collect();
-    let snapshots = listed.iter().filter(|one| {
-        one.tag("backup")
-            .is_some_and(|backup| old.contains(&backup))
-    });
-    snapshots.map(|one| one.short_id.clone()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_scheduled_backups_before_the_last_complete_ones_are_deleted() {
-        let listed = [
-            ("by hand", "shoal-backup,backup=0,complete=true"),
-            ("volume", "backup=1"),
-            ("old", "shoal-backup,own,backup=1,complete=true"),
-            ("kept", "shoal-backup,own,backup=2,complete=true"),
-            ("incomplete", "shoal-backup,own,backup=3,complete=false"),
-            ("new", "shoal-backup,own,backup=4,complete=true"),
-        ];
-        let listed = listed.map(|(id, tags)| Listed {
-            short_id: id.to_owned(),
-            tags: tags.split(',').map(str::to_owned).collect(),
-            ..Listed::default()
-        });
-        assert_eq!(outdated(&listed, "own", 2, "new"), ["volume", "old"]);
     }
 }

@@ -1,20 +1,21 @@
 //! The volumes of a backup: which ones go into one snapshot, and which node stores it.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use shoal_api_types::{
     contents::Part,
-    protection::Protection,
+    protection::{DataState, Protection},
     repository::{Folder, Location, Repository},
 };
 use shoal_membership::NodeId;
 use shoal_scheduler::{
-    spec::ServiceSpec,
+    spec::{ServiceSpec, zone},
     task::Slot,
-    view::{ClusterView, NodeStatus},
+    view::{ClusterView, NodeStatus, NodeView},
     volume::CopyFailure,
 };
 
+use super::staging;
 use crate::{
     Shared,
     care::Care,
@@ -33,9 +34,13 @@ const PARTS_AT_ONCE_MAX: usize = 12;
 
 /// The volumes to which tasks write, in parts that have no volume in common. `left_out` gets the volumes that no backup
 /// can have.
-pub(crate) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(NodeId, Part, Care)> {
+pub(crate) fn parts(
+    view: &ClusterView,
+    data: &DataState,
+    left_out: &mut Vec<String>,
+) -> Vec<(NodeId, Part, Care)> {
     let mut parts: Vec<(NodeId, Part, Care)> = Vec::new();
-    for ((service, slot), node) in Protection::places(view) {
+    for ((service, slot), node) in Protection::all_places(view, data) {
         let Some(spec) = view.services.get(&service).map(|one| &one.spec) else {
             continue;
         };
@@ -44,18 +49,18 @@ pub(crate) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(Node
             .get(&node)
             .map_or_else(|| node.to_string(), |one| one.hostname.clone());
         let mut volumes = Protection::volumes_of(spec, slot, &name);
-        let is_worker = view.nodes.get(&node).is_some_and(|node| node.is_demoted);
+        let is_old_worker = view
+            .nodes
+            .get(&node)
+            .is_some_and(|one| one.is_demoted && one.facts.lacks_level(zone::FLEET_LEVEL));
         volumes.retain(|one| {
-            let (volume, is_of_task) = (&one.volume.name, one.volume.name.contains("{{"));
-            let why = if is_worker {
-                "the machine is a worker, which must not get the password"
-            } else {
-                "its name depends on the task"
-            };
-            left_out.extend(
-                (is_worker || is_of_task).then(|| format!("volume {volume} on {name}: {why}")),
-            );
-            !is_worker && !is_of_task
+            let volume = &one.volume.name;
+            let why = volume
+                .contains("{{")
+                .then_some("its name depends on the task")
+                .or(is_old_worker.then_some("upgrade Shoal on that worker"));
+            left_out.extend(why.map(|why| format!("volume {volume} on {name}: {why}")));
+            why.is_none()
         });
         let number = if let Slot::Number(number) = slot {
             Some(number)
@@ -102,7 +107,38 @@ pub(crate) fn parts(view: &ClusterView, left_out: &mut Vec<String>) -> Vec<(Node
     parts
 }
 
+/// The services for each zone whose data another zone should have, but that are in none of its parts. Each comes with that
+/// zone and one of its nodes.
+pub(super) fn without_parts<'a>(
+    view: &'a ClusterView,
+    parts: &[(NodeId, Part, Care)],
+) -> impl Iterator<Item = (&'a str, &'a str, NodeId)> + use<'a> {
+    let mut all = BTreeMap::new();
+    for service in view
+        .services
+        .values()
+        .filter(|one| one.desired_tasks > 0 && one.job.is_none())
+    {
+        let has_data = !Protection::volumes_of(&service.spec, Slot::Number(1), "").is_empty();
+        let nodes = view
+            .nodes
+            .values()
+            .filter(|node| has_data && view.other_zone(service.id, node.id).is_some());
+        for node in nodes.filter(|node| crate::images::may_run(service, node)) {
+            all.insert((service.spec.name.as_str(), node.spec.zone()), node.id);
+        }
+    }
+    all.retain(|(service, zone), _| {
+        !parts.iter().any(|(node, part, _)| {
+            view.zone_of(*node) == *zone && part.slots.iter().any(|(other, _)| other == service)
+        })
+    });
+    all.into_iter()
+        .map(|((service, zone), node)| (service, zone, node))
+}
+
 /// Sorts parts into those that are stored from one moment: the parts of a stack, except those of its global services.
+/// Each zone has its own moment for services for each zone.
 pub(super) fn by_app(
     view: &ClusterView,
     parts: Vec<(NodeId, Part, Care)>,
@@ -123,6 +159,7 @@ pub(super) fn by_app(
             Some((
                 shoal_scheduler::spec::namespace::of(&one.spec.name),
                 one.spec.stack()?,
+                view.other_zone(one.id, part.0),
             ))
         });
         match apps
@@ -146,7 +183,7 @@ pub(crate) async fn on_same_disk(shared: &Shared, repository: &Repository) -> Ve
     else {
         return found;
     };
-    let mut parts = parts(&view, &mut Vec::new());
+    let mut parts = parts(&view, &DataState::default(), &mut Vec::new());
     parts.retain(|(home, ..)| *home == view.this_node && home.to_string() == *node);
     for name in Vec::from_iter(parts.iter().flat_map(|(_, part, _)| part.names())) {
         if shared
@@ -178,14 +215,30 @@ pub(crate) async fn back_up_here(
     seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
     let (restic, tags, mut attempts) = (Restic(shared, repository), [tag], 1);
+    let is_staged = *repository == staging::on(shared.me(), volumes);
     loop {
         let mut subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
         subject.seat.clone_from(&seat);
+        if is_staged && !matches!(restic.id().await, Ok(Some(_))) {
+            staging::discard_if_damaged(restic, volumes).await;
+            subject.check_room(&staging::name_for(volumes)).await?;
+            restic.create().await?;
+        }
         match subject.capture(restic, care, &tags).await {
             Err(failure)
                 if failure.is_interruption && seat.is_none() && attempts < ATTEMPTS_MAX =>
             {
                 attempts += 1
+            }
+            Ok(id) if is_staged => {
+                drop(subject);
+                // If this fails, old snapshots stay until the next backup.
+                let _ = staging::forget_unneeded(restic, volumes, &id).await;
+                return Ok(id);
+            }
+            Err(failure) if is_staged && !failure.is_interruption => {
+                staging::discard_if_damaged(restic, volumes).await;
+                return Err(failure);
             }
             captured => return captured,
         }
@@ -199,22 +252,24 @@ pub(super) async fn back_up(
     tag: String,
     seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
-    let known = shared
-        .view
-        .borrow()
-        .nodes
-        .get(node)
-        .map(|one| (one.status, one.is_demoted));
+    let view = shared.view.borrow().clone();
+    let is_old = |one: &NodeView| {
+        staging::is_needed(&view, *node) && one.facts.lacks_level(zone::FLEET_LEVEL)
+    };
+    let known = view.nodes.get(node).map(|one| (one.status, is_old(one)));
     let volumes = part.names();
     match known {
         _ if *node == shared.me() => {
             back_up_here(shared, repository, &volumes, care, tag, seat).await
         }
+        Some(_) if view.is_offline(*node) => {
+            Err(CopyFailure::interruption("the zone is offline".to_owned()))
+        }
         None | Some((NodeStatus::Down, _)) => {
             Err(CopyFailure::lasting("the machine is down".to_owned()))
         }
         Some((_, true)) => Err(CopyFailure::lasting(
-            "the machine is a worker, and must not get the backup's password".to_owned(),
+            "upgrade Shoal on that machine".to_owned(),
         )),
         Some(_) => {
             let request = Request::BackUp {

@@ -21,3 +21,4 @@ mod zstd;
 pub use fetching::ImageFetcher;
 pub use resolving::Resolved;
 pub use serving::ImageServer;
+pub(crate) use zones::may_run;

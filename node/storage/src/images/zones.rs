@@ -29,7 +29,7 @@ fn users<'a>(view: &'a ClusterView, image: &str) -> impl Iterator<Item = &'a Ser
         .filter(move |service| images_of(service).any(|one| one == image))
 }
 
-fn may_run(service: &ServiceView, node: &NodeView) -> bool {
+pub(crate) fn may_run(service: &ServiceView, node: &NodeView) -> bool {
     let mut labels = node.spec.labels.clone();
     labels.insert(zone::LABEL.to_owned(), node.spec.zone().to_owned());
     let known = placement::Node {

@@ -95,8 +95,16 @@ impl ReservedVolumes<'_> {
         care: &Care,
         tags: &[String],
     ) -> Result<String, CopyFailure> {
+        let repository = self.shared.copies_on(self.shared.me(), name)?;
+        self.check_room(name).await?;
+        Restic(self.shared, &repository).create().await?;
+        self.capture(Restic(self.shared, &repository), care, tags)
+            .await
+    }
+
+    /// Checks that all files would fit into one of this machine's repositories.
+    pub(crate) async fn check_room(&self, name: &str) -> Result<(), CopyFailure> {
         let shared = self.shared;
-        let repository = shared.copies_on(shared.me(), name)?;
         let (free, needed) = (
             keeping::kept(shared, name)?.free_bytes,
             self.fingerprint().await?.bytes.saturating_add(SPARE_BYTES),
@@ -109,8 +117,7 @@ impl ReservedVolumes<'_> {
                 "{me} has {free} MiB free on its disk, but needs {needed} MiB to keep the present data of {names}"
             )));
         }
-        Restic(shared, &repository).create().await?;
-        self.capture(Restic(shared, &repository), care, tags).await
+        Ok(())
     }
 
     /// Stores snapshots with these tags. Returns a fingerprint of the files from just before them.

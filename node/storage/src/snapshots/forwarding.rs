@@ -42,18 +42,20 @@ fn is_own_user(connection: &TcpStream) -> bool {
     })
 }
 
-/// Carries restic's connections to a node. Returns when the node can't be reached.
+/// Carries restic's connections to a node. Returns when the node can't be reached. `rate`: its limit for each connection.
 pub(super) async fn forward(
     shared: &Shared,
     listener: &TcpListener,
     to: NodeId,
     folder: &Folder,
     authorization: &str,
+    rate: Option<u64>,
 ) -> CopyFailure {
     let carry = async |mut connection: TcpStream| {
         let request = Request::Rest {
             folder: folder.clone(),
             authorization: authorization.to_owned(),
+            rate,
         };
         let mut call = Call::open(shared, to, &request).await?;
         call.answer::<()>().await?;

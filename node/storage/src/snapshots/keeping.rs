@@ -18,6 +18,8 @@ use crate::{Shared, files, locked, repository, repository::ASIDE, reservation::R
 
 /// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
 pub(crate) const DRAFT: &str = "draft";
+/// Stands for the id of a key in the names of the repositories of `backups/staging.rs`.
+pub(crate) const STAGED: &str = "staged";
 /// Keep the `NEWEST` latest snapshots, and one per day for `DAYS` days.
 const NEWEST: usize = 3;
 const DAYS: usize = 7;
@@ -66,10 +68,13 @@ pub(super) async fn reserve<'a>(
 /// The names of this machine's repositories.
 pub(crate) fn names(shared: &Shared) -> Vec<String> {
     let folder = shared.copies_folder();
-    let names = repository::entries(&folder).into_iter().flat_map(|key| {
-        let slots = repository::entries(&folder.join(&key)).into_iter();
-        slots.map(move |slot| format!("{key}/{slot}"))
-    });
+    let names = repository::entries(&folder)
+        .into_iter()
+        .filter(|key| key != STAGED)
+        .flat_map(|key| {
+            let slots = repository::entries(&folder.join(&key)).into_iter();
+            slots.map(move |slot| format!("{key}/{slot}"))
+        });
     names
         .filter(|name| folder.join(name).join("config").exists())
         .collect()

@@ -52,13 +52,28 @@ impl Shared {
             .services
             .values()
             .any(|one| one.spec.name == service && one.spec.is_per_zone())
+            || !self.calls.is_manager(self.me())
         {
             let zone = view.zone_of(self.me());
-            return first_of(&view, Some(zone)).ok_or_else(|| {
-                CopyFailure::interruption(format!(
-                    "zone {zone} has no key for copies yet: it gets one while it is online"
-                ))
-            });
+            // The manager that asks for a snapshot may have created the key a moment ago.
+            let usable = |view: &ClusterView| {
+                first_of(view, Some(zone)).filter(|first| {
+                    keys(view).any(|(id, key)| id == *first && key.own_key.is_some())
+                })
+            };
+            let arrived = timeout(
+                CREATION_TIME_MAX,
+                views.wait_for(|view| usable(view).is_some()),
+            )
+            .await;
+            return arrived
+                .ok()
+                .and_then(|view| usable(view.as_deref().ok()?))
+                .ok_or_else(|| {
+                    CopyFailure::interruption(format!(
+                        "zone {zone} has no key for copies yet: it gets one while it is online"
+                    ))
+                });
         }
         let leader = view
             .leader()

@@ -2,14 +2,7 @@
 //!
 //! Each part tells the node that has asked for the snapshots how far it has come, and waits for the others.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use futures_util::future::join_all;
 use shoal_scheduler::volume::CopyFailure;
@@ -28,7 +21,6 @@ pub(crate) const ATTEMPTS_MAX: u32 = 5;
 /// The meetings that this node holds, each with the stages of its parts.
 #[derive(Default)]
 pub(crate) struct Meetings {
-    next: AtomicU64,
     open: Mutex<BTreeMap<u64, std::sync::Weak<watch::Sender<Vec<Stage>>>>>,
 }
 
@@ -43,7 +35,7 @@ impl Meetings {
         let mut attempts = 1;
         loop {
             let (meeting, stages) = (
-                self.next.fetch_add(1, Ordering::Relaxed),
+                shoal_host::entropy::bytes().map_or(0, u64::from_le_bytes),
                 &std::sync::Arc::new(watch::Sender::new(vec![Stage::Preparing; parts])),
             );
             locked(&self.open).retain(|_, stages| stages.strong_count() > 0);

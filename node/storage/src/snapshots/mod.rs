@@ -117,12 +117,13 @@ pub(super) async fn serve(
     shared: &Shared,
     folder: &Folder,
     authorization: &str,
+    rate: Option<u64>,
     send: &mut SendStream,
     recv: &mut RecvStream,
 ) {
     let path = folder.path(&shared.copies_folder());
     wire::answer(send, &path.clone().map(drop)).await;
-    send.yield_to_others();
+    send.yield_and_limit(rate.and_then(std::num::NonZeroU64::new));
     if let Ok(path) = path {
         rest::serve(tokio::io::join(recv, send), &path, authorization).await;
     }

@@ -72,11 +72,14 @@ impl Run<'_> {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Listed {
+    pub(crate) id: String,
     pub(crate) short_id: String,
     /// In the format of RFC 3339.
     pub(crate) time: String,
     pub(crate) paths: Vec<String>,
     pub(crate) tags: Vec<String>,
+    /// If it was copied from another repository: its id there.
+    pub(crate) original: Option<String>,
 }
 
 impl Listed {
@@ -170,10 +173,61 @@ impl Restic<'_> {
         }
     }
 
+    /// Copies a snapshot of another repository into this one. Only what this one lacks is read. `rate`: in bytes per second.
+    pub(crate) async fn copy(
+        self,
+        from: &Repository,
+        id: &str,
+        rate: Option<u64>,
+    ) -> Result<(), CopyFailure> {
+        let copying = |address: String, _| async move {
+            let mut both = self.1.clone();
+            both.variables.extend(from.variables.clone());
+            both.variables
+                .insert("RESTIC_FROM_REPOSITORY".to_owned(), address);
+            both.variables
+                .insert("RESTIC_FROM_PASSWORD".to_owned(), from.password.clone());
+            let mut run = Run::of(
+                ["copy", "--quiet", "--no-lock", id]
+                    .into_iter()
+                    .chain(SMALL_STEPS),
+            );
+            if let Some(rate) = rate {
+                let limit = |way| format!("--limit-{way}={}", (rate >> 10).max(1));
+                run.arguments.extend(["download", "upload"].map(limit));
+            }
+            Restic(self.0, &both).run(run).await
+        };
+        // The sender limits each connection, too. Otherwise the buffers on the way would fill at full speed.
+        Restic(self.0, from)
+            .connected(rate, copying)
+            .await
+            .map(drop)
+    }
+
     async fn run_once(self, run: &Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+        self.connected(None, |address, is_forwarded| async move {
+            let mut run = run.clone();
+            if is_forwarded && !run.arguments.iter().any(|one| one == SMALL_STEPS[0]) {
+                run.arguments.extend(SMALL_STEPS.map(str::to_owned));
+            }
+            self.run_at(&address, &run).await
+        })
+        .await
+    }
+
+    /// Does some work with the address of the repository. The work also gets whether that leads to another node.
+    async fn connected<F>(
+        self,
+        rate: Option<u64>,
+        work: impl FnOnce(String, bool) -> F,
+    ) -> Result<Vec<u8>, CopyFailure>
+    where
+        F: Future<Output = Result<Vec<u8>, CopyFailure>>,
+    {
         let shared = self.0;
         let (node, folder) = match &self.1.location {
-            Location::Remote(address) => return self.run_at(address, run).await,
+            Location::Remote(address) => return work(address.clone(), false).await,
             Location::OnNode { node, folder } => (
                 node.parse().map_err(|_| {
                     CopyFailure::lasting("the id of a node is not valid".to_owned())
@@ -183,7 +237,7 @@ impl Restic<'_> {
         };
         if node == shared.me() {
             let path = folder.path(&shared.copies_folder())?;
-            return self.run_at(&format!("local:{}", path.display()), run).await;
+            return work(format!("local:{}", path.display()), false).await;
         }
         let listening = async {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
@@ -194,13 +248,11 @@ impl Restic<'_> {
         let (listener, authorization, address) = listening
             .await
             .map_err(|error| self.can_not_start(&error))?;
-        let mut run = run.clone();
-        run.arguments.extend(SMALL_STEPS.map(str::to_owned));
         tokio::select! {
             biased;
             // restic would try again for minutes.
-            failure = forward(shared, &listener, node, folder, &authorization) => Err(failure),
-            output = self.run_at(&address, &run) => output,
+            failure = forward(shared, &listener, node, folder, &authorization, rate) => Err(failure),
+            output = work(address, true) => output,
         }
     }
 

@@ -22,14 +22,17 @@ use super::{
 
 /// Name of the file with the join token that `docker swarm join-token` shows.
 pub const STANDING_TOKEN_FILE: &str = "standing-token";
+/// The same for the token that makes workers.
+pub const WORKER_TOKEN_FILE: &str = "standing-worker-token";
 /// The folder in which the process runtime keeps its tasks.
 const TASKS: &str = "tasks";
 /// Files that belong to one cluster and are useless in another.
-const OF_A_CLUSTER: [&str; 6] = [
+const OF_A_CLUSTER: [&str; 7] = [
     REGISTRY_FILE,
     VOTER_FILE,
     TASKS,
     STANDING_TOKEN_FILE,
+    WORKER_TOKEN_FILE,
     ADVERTISED_FILE,
     CLUSTER_FILE,
 ];

@@ -77,7 +77,11 @@ pub async fn order_for_managers(
     value: Zeroizing<Vec<u8>>,
 ) -> Result<Order, String> {
     let id = entropy::bytes().map_err(|error| error.to_string())?;
-    let (id, readers) = (machine_files::id(u128::from_le_bytes(id)), managers(view));
+    let (id, mut readers) = (machine_files::id(u128::from_le_bytes(id)), managers(view));
+    // The key of a zone must not reach the managers of other shops.
+    readers.retain(|(node, _)| {
+        !(labels.contains_key(shoal_scheduler::spec::zone::LABEL) && view.is_distant(*node))
+    });
     let sealed = tokio::task::spawn_blocking(move || encrypt(id, &value, &readers));
     let sealed = sealed.await.map_err(|error| error.to_string())?;
     let sealed = sealed.map_err(|error| error.to_string())?;

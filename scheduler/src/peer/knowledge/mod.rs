@@ -17,6 +17,7 @@
 //!
 //! Nothing here writes an entry, sends a message or starts a task.
 
+mod branches;
 mod clock;
 mod contact;
 mod delays;

@@ -50,15 +50,18 @@ impl Knowledge {
         })
     }
 
-    /// Warns about a service for each zone that no zone can run. It has no slots, so no pending task would show that.
-    pub(crate) fn no_zone_warning(&self, spec: &ServiceSpec) -> Option<String> {
-        let mut nodes = self.desired.catalog.zones().values().flatten();
+    /// Warns about a service for each zone that no zone can run: it has no slots, so no pending task would show that. Also
+    /// warns about a scheduled job whose runs cost traffic in all zones.
+    pub(crate) fn zone_warning(&self, spec: &ServiceSpec) -> Option<String> {
+        let (catalog, name) = (&self.desired.catalog, &spec.name);
+        if !spec.is_per_zone() {
+            return (catalog.is_fleet() && spec.schedule().is_some()).then(|| {
+                format!("each run of {name} causes traffic on the uplinks of all zones. To avoid that, add the label shoal.per=zone")
+            });
+        }
+        let mut nodes = catalog.zones().values().flatten();
         let suits = |id: &NodeId| placement::meets_constraints(spec, *id, &self.placement_node(id));
-        (spec.is_per_zone() && !nodes.any(suits)).then(|| {
-            format!(
-                "no node meets the constraints of {}, so it runs in no zone yet",
-                spec.name
-            )
-        })
+        (!nodes.any(suits))
+            .then(|| format!("no node meets the constraints of {name}, so it runs in no zone yet"))
     }
 }

@@ -51,12 +51,7 @@ pub(super) fn found_zones(known: &Knowledge, out: &mut Outbox) {
         return;
     };
     let agrees = |voter: &VoterId| {
-        voter.node == me
-            || known.can_vote(voter)
-                && desired
-                    .heard
-                    .get(&voter.node)
-                    .is_some_and(|heard| heard.desired == desired.registry.digests().root())
+        voter.node == me || known.can_vote(voter) && desired.agrees_with(&voter.node)
     };
     if cluster
         .members

@@ -37,6 +37,7 @@ pub(crate) fn receive(
         true => known.desired.heard.insert(from, heartbeat),
         false => sync.heard_roots(known, out, from, heartbeat),
     }
+    known.desired.note_arrival(&from, known.clock.now.monotonic);
     let swim = |known: &mut Knowledge, from, packet: &[u8]| {
         known
             .nodes

@@ -60,6 +60,17 @@ pub(crate) fn zones_changed(known: &mut Knowledge) {
     uplinks.hubs.retain(|hub| uplinks.links.contains_key(hub));
     uplinks.is_stale = true;
     nodes.roster_changed(desired);
+    note_branches(known);
+}
+
+fn note_branches(known: &mut Knowledge) {
+    let was_branch = known.desired.is_branch();
+    let branches = known.find_branches();
+    known.revisions.own += u64::from(branches != known.desired.branches);
+    known.desired.branches = branches;
+    if was_branch != known.desired.is_branch() {
+        known.sort_reports_by_zone();
+    }
 }
 
 /// Marks a node of another zone as alive.
@@ -106,9 +117,11 @@ impl Distant {
         if !known.desired.catalog.uses_zones() {
             *self = Self::default();
             known.nodes.uplinks.split.clear();
+            note_branches(known);
             return true;
         }
         self.publish(known, out);
+        note_branches(known);
         let (alive, missed) = search(known);
         for node in known.desired.catalog.roster().clone().keys() {
             let (is_distant, was_alive) = (
@@ -153,7 +166,14 @@ impl Distant {
     }
 
     fn publish(&mut self, known: &mut Knowledge, out: &mut Outbox) {
-        let (me, now, report) = (known.me(), known.clock.now.monotonic, own_report(known));
+        let (me, now, mut report) = (known.me(), known.clock.now.monotonic, own_report(known));
+        let pending = match known.desired.catalog.is_fleet() {
+            true => std::mem::take(&mut report.pending),
+            false => Vec::new(),
+        };
+        if !pending.is_empty() || known.nodes.observed.get(&me, Topic::ZONE_PENDING).is_some() {
+            out.publish_news(known, Topic::ZONE_PENDING, codec::encode(&pending));
+        }
         let (observed, roster) = (&known.nodes.observed, known.desired.catalog.roster());
         let is_current = observed
             .get(&me, Topic::ZONE)
@@ -161,6 +181,7 @@ impl Distant {
         let is_same = observed.zone_report(&me).is_some_and(|last| {
             ZoneReport {
                 root: report.root,
+                common_root: report.common_root,
                 uplink_bytes: report.uplink_bytes,
                 ..last.clone()
             } == report
@@ -222,6 +243,8 @@ fn own_report(known: &Knowledge) -> ZoneReport {
         voter: known.leased.zone_store,
         voters: known.leased.zone_voters.clone(),
         root: desired.registry.digests().root(),
+        common_root: desired.registry.common_digest(),
+        turns: nodes.uplinks.turns.clone(),
         uplink_bytes: nodes.uplinks.bytes,
         zone: desired.zone().to_owned(),
         pending: pending
@@ -241,18 +264,9 @@ fn search(known: &Knowledge) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
     let (me, catalog, observed) = (known.me(), &known.desired.catalog, &known.nodes.observed);
     let mut links: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
     for node in catalog.roster().keys() {
-        for hub in observed
-            .zone_report(node)
-            .into_iter()
-            .flat_map(|report| &report.hubs)
-        {
-            if observed
-                .zone_report(hub)
-                .is_some_and(|report| report.lost.binary_search(node).is_err())
-            {
-                links.entry(*node).or_default().push(*hub);
-                links.entry(*hub).or_default().push(*node);
-            }
+        for hub in observed.hubs_of(node) {
+            links.entry(*node).or_default().push(*hub);
+            links.entry(*hub).or_default().push(*node);
         }
     }
     let (mut alive, mut missed) = (BTreeSet::new(), BTreeSet::new());

@@ -3,7 +3,8 @@
 //! SWIM stays inside a zone. Each node also pings one node of another zone, its hub. The pings carry the root digests, and
 //! keep the node's NAT open, so that the hub can ask it for logs. Any node that can be dialled may be a hub. All nodes
 //! try the same candidates first, so the links usually form a star. While a zone is unreachable, one node of each other
-//! zone seldom tries its nodes, too: otherwise two stars could stay apart.
+//! zone seldom tries its nodes, too: otherwise two stars could stay apart. Once both ends of such a link reach
+//! the head office, they give it up, so that their zones are branches again.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -73,6 +74,12 @@ impl Linking {
         .min()
     }
 
+    pub(crate) fn hurry(&mut self, now: Duration) {
+        if let Some(search) = &mut self.search {
+            search.next_at = now;
+        }
+    }
+
     /// Handles a ping or its answer. Returns whether the link is new.
     pub(super) fn heard(
         &mut self,
@@ -81,7 +88,7 @@ impl Linking {
         is_answer: bool,
         theirs: Heartbeat,
     ) -> bool {
-        let pause = if theirs == known.nodes.heartbeat(&known.desired) {
+        let pause = if theirs == known.heartbeat_for(&from) {
             PING_EVERY
         } else {
             PING_AGAIN
@@ -170,7 +177,20 @@ impl Linking {
     }
 
     /// Begins or ends the search for a hub, after the presence of other zones has changed.
-    pub(crate) fn review(&mut self, known: &Knowledge) {
+    pub(crate) fn review(&mut self, known: &mut Knowledge) {
+        if let Some(spare) = known
+            .nodes
+            .uplinks
+            .hubs
+            .iter()
+            .copied()
+            .find(|hub| is_spare(known, hub))
+        {
+            let uplinks = &mut known.nodes.uplinks;
+            uplinks.hubs.retain(|hub| *hub != spare);
+            uplinks.links.remove(&spare);
+            (self.last_hub, uplinks.is_stale) = (uplinks.hubs.first().copied(), true);
+        }
         let (now, desired, nodes) = (known.clock.now.monotonic, &known.desired, &known.nodes);
         let misses_zone = desired
             .catalog
@@ -183,7 +203,9 @@ impl Linking {
             .is_none_or(|first| known.me() < first);
         let is_central = desired.zone() == desired.catalog.centre();
         let is_calm = is_central || !nodes.uplinks.links.is_empty();
-        if desired.catalog.zones().len() < 2 || (is_calm && !(misses_zone && is_first)) {
+        if desired.catalog.zones().len() < 2
+            || (is_calm && !(misses_zone && is_first) && better_hubs(known).is_empty())
+        {
             self.search = None;
         } else if self
             .search
@@ -247,6 +269,47 @@ fn due(link: &Link) -> Duration {
         .map_or(link.expires_at, |at| at.min(link.expires_at))
 }
 
+/// The living managers of the head office, if this node has a link to none of them.
+fn better_hubs(known: &Knowledge) -> Vec<NodeId> {
+    let (desired, nodes) = (&known.desired, &known.nodes);
+    if !desired.catalog.is_fleet()
+        || desired.is_in_head_office(&known.me())
+        || nodes
+            .uplinks
+            .links
+            .keys()
+            .any(|node| desired.manages_fleet(node))
+    {
+        return Vec::new();
+    }
+    desired
+        .promoted()
+        .filter(|node| desired.is_in_head_office(node) && nodes.presence.is_alive(node))
+        .collect()
+}
+
+/// Whether the head office connects this node and its hub anyway.
+fn is_spare(known: &Knowledge, hub: &NodeId) -> bool {
+    let (desired, observed) = (&known.desired, &known.nodes.observed);
+    let anchor = |node: &NodeId| match desired.is_in_head_office(node) {
+        true => Some(*node),
+        false => observed
+            .hubs_of(node)
+            .copied()
+            .find(|hub| desired.manages_fleet(hub)),
+    };
+    let sees = |one: &NodeId, other: &NodeId| {
+        observed.zone_report(one).is_some_and(|report| {
+            report.zone == desired.catalog.zone_of(other) && !report.missing.contains(other)
+        })
+    };
+    desired.catalog.is_fleet()
+        && !desired.manages_fleet(hub)
+        && anchor(&known.me())
+            .zip(anchor(hub))
+            .is_some_and(|(own, theirs)| sees(&own, &theirs) && sees(&theirs, &own))
+}
+
 /// The nodes that may be this node's hub, the most likely first.
 fn candidates(known: &Knowledge, last: Option<NodeId>, only_unreachable: bool) -> Vec<NodeId> {
     let (desired, catalog, nodes) = (&known.desired, &known.desired.catalog, &known.nodes);
@@ -261,13 +324,17 @@ fn candidates(known: &Knowledge, last: Option<NodeId>, only_unreachable: bool) -
         .chain(hubs)
         .chain(catalog.nodes_in(catalog.centre()))
         .chain(catalog.roster().keys());
-    let mut seen = BTreeSet::new();
+    let (mut seen, better) = (BTreeSet::new(), better_hubs(known));
     all.copied()
         .filter(|node| {
             seen.insert(*node)
                 && nodes.presence.is_distant(node)
                 && nodes.presence.has_addresses(node)
         })
-        .filter(|node| !only_unreachable || !nodes.reaches_zone(desired, catalog.zone_of(node)))
+        .filter(|node| {
+            !only_unreachable
+                || better.contains(node)
+                || !nodes.reaches_zone(desired, catalog.zone_of(node))
+        })
         .collect()
 }

@@ -53,7 +53,7 @@ impl Vouching {
         let held: Vec<Dot> = held.iter().map(|signed| Dot::of(&signed.write)).collect();
         self.asked = held.iter().copied().collect();
         let appeal = Appeal {
-            admissions: line_of_admitters(desired),
+            admissions: with_support(desired, admissions_of(desired, me), VOUCHERS_MAX),
             refused: self.refused.clone(),
             held,
         };
@@ -87,37 +87,32 @@ fn user_orders(desired: &Desired) -> Vec<std::sync::Arc<Signed>> {
     winners.chain(aside.cloned()).collect()
 }
 
-/// The admissions on which this node's membership depends: its own, that of the node that admitted it or made its
-/// token, and so on.
-fn line_of_admitters(desired: &Desired) -> Vec<SignedBytes> {
-    let (mut line, mut seen) = (Vec::new(), BTreeSet::from([desired.me()]));
-    let mut next = vec![desired.me()];
-    while let Some(node) = next.pop() {
-        for signed in admissions_of(desired, node) {
-            if line.len() == VOUCHERS_MAX {
-                return line;
-            }
-            line.push(signed.to_bytes());
-            next.extend(signed.write.rests_on().filter(|node| seen.insert(*node)));
-        }
-    }
-    line
-}
-
 fn admissions_of(desired: &Desired, node: NodeId) -> Vec<std::sync::Arc<Signed>> {
     let key = Key::system(kind::MEMBER, node.to_string());
     let entry = desired.registry.entry(&key);
     entry.map(|entry| entry.siblings()).unwrap_or_default()
 }
 
-/// The removal of a node, with the endorsements, admissions and promotions that it depends on. The removed node may
-/// have heard that an endorsing member was demoted, but not that it is a manager again.
+/// The removal of a node, with all that it depends on.
 pub(crate) fn proof_of_removal(desired: &Desired, node: NodeId) -> Vec<SignedBytes> {
-    let mut next = writes_about(desired, kind::REVOCATION, node);
+    with_support(
+        desired,
+        writes_about(desired, kind::REVOCATION, node),
+        PROOF_MAX,
+    )
+}
+
+/// These writes, with the endorsements, admissions and promotions that they depend on, at most `limit` in all. The other
+/// node may have heard that a signer was demoted, but not that it is a manager again.
+fn with_support(
+    desired: &Desired,
+    mut next: Vec<std::sync::Arc<Signed>>,
+    limit: usize,
+) -> Vec<SignedBytes> {
     // Most proofs don't need the promotions, so these are the first to be left out of a long proof.
     let (mut promotions, mut signers) = (Vec::new(), BTreeSet::new());
     let (mut shown, mut seen) = (Vec::new(), BTreeSet::new());
-    while shown.len() < PROOF_MAX
+    while shown.len() < limit
         && let Some(signed) = next.pop().or_else(|| promotions.pop())
     {
         if !seen.insert(signed.hash) {

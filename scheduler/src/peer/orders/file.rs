@@ -12,7 +12,7 @@ use crate::{
         desired::files::{File, entry_key, sealed_key},
     },
     registry::Key,
-    spec::{FileKind, FileReference, FileSpec, ServiceSpec},
+    spec::{FileKind, FileReference, FileSpec, ServiceSpec, zone},
     task::FileId,
 };
 
@@ -33,6 +33,13 @@ pub(super) fn draft_file(
         sealed,
     } = new;
     spec.validate()?;
+    if spec.is_per_zone() {
+        super::features::require(
+            desired,
+            zone::FLEET_LEVEL,
+            &format!("a {kind} for each zone"),
+        )?;
+    }
     let limit = kind.bytes_max() + ENCRYPTION_BYTES;
     if contents.len() > limit {
         let size = contents.len();
@@ -78,6 +85,12 @@ pub(super) fn draft_file_update(
     }
     spec.validate()?;
     let known = &file.record.spec;
+    if spec.is_per_zone() != known.is_per_zone() {
+        return Err(OrderError::Unsupported(format!(
+            "the label shoal.per can't change: create another {}",
+            file.kind
+        )));
+    }
     let labels = spec.labels;
     let is_same = spec.name == known.name
         && (spec.driver.is_none() || spec.driver == known.driver)
@@ -130,6 +143,19 @@ pub(super) fn draft_file_removal(desired: &Desired, id: FileId) -> Result<Draft,
             name: file.record.spec.name.clone(),
             services: users.into_iter().collect::<Vec<_>>().join(", "),
         });
+    }
+    let files = desired.catalog.files();
+    let is_value = |one: &&File| {
+        files
+            .placeholder_of(one)
+            .is_some_and(|(of, _)| of.record.id == id)
+    };
+    // Without it, the values would be ordinary files, which any zone may get.
+    if let Some(value) = files.of(file.kind).find(is_value) {
+        return Err(OrderError::HasData(format!(
+            "remove the values of its zones first, such as {}",
+            value.record.spec.name
+        )));
     }
     let mut writes = replace_record(desired, file, None);
     let parts = parts_of(file);

@@ -18,6 +18,7 @@ mod network;
 mod node;
 mod node_warnings;
 mod people;
+pub(super) mod placed;
 mod publishing;
 mod removal;
 mod role;
@@ -27,6 +28,7 @@ mod shared_volumes;
 mod signing;
 mod site;
 mod token;
+pub(super) mod visit;
 pub(super) mod volume;
 mod voters;
 mod zone;
@@ -43,7 +45,7 @@ use crate::{
         members::tokens::Tokens,
         outbox::write_requests::{Origin, OwnWrites, TokenRequest, WriteRequest},
     },
-    registry::{Key, WRITE_BYTES_MAX},
+    registry::{JoinTerms, Key, WRITE_BYTES_MAX},
 };
 
 /// The maximum size of a write without its payload, in bytes: key, clock and signature.
@@ -96,7 +98,14 @@ impl Outbox {
                 key,
                 token,
                 proof,
-            } => match tokens.draft_admission(&known.desired, &known.clock, key, (&token, proof)) {
+                availability,
+            } => match tokens.draft_admission(
+                &known.desired,
+                &known.clock,
+                key,
+                (&token, proof),
+                availability,
+            ) {
                 Ok(Some(draft)) => self.write(known, draft.writes, Origin::Join { ticket }),
                 Ok(None) => self.welcome(&known.desired, &known.nodes, ticket),
                 Err(denied) => self.answer_join(ticket, Err(denied)),
@@ -183,7 +192,7 @@ impl Outbox {
         let writes = writes
             .into_iter()
             .map(|write| {
-                let (key, payload) = zones::translated(&known.desired.registry, write);
+                let (key, payload) = zones::translated(&known.desired, write);
                 known.desired.registry.prepare(key, payload, wall)
             })
             .collect();
@@ -206,28 +215,44 @@ fn draft_order(
     order: impl Into<Command>,
 ) -> Result<Draft, OrderError> {
     let draft = match order.into() {
-        Command::Order(order) => {
-            signing::check_order(&known.desired, by, &order)?;
-            draft_of_kind(known, out, by, order)
-        }
-        Command::AddZoneToken { id, record, zone } => {
+        Command::Order(order) => draft_in(None, known, out, by, order),
+        Command::InZone(zone, order) => draft_in(Some(zone), known, out, by, order),
+        Command::AddToken { id, record, terms } => {
             signing::check_order(
                 &known.desired,
                 by,
                 &Order::AddToken(id.clone(), record.clone()),
             )?;
-            zone::draft_token(known, &id, record, &zone)
+            token::draft_token(&known.desired, &known.clock, id, record, &terms)
         }
         Command::By(..) => Err(second_person()),
     };
     let draft = draft.map_err(|error| signing::hide_foreign_names(&known.desired, by, error))?;
     check_size(&draft)?;
-    let writes = draft
-        .writes
-        .into_iter()
-        .map(|write| zones::translated(&known.desired.registry, write))
-        .collect();
-    Ok(Draft { writes, ..draft })
+    Ok(draft)
+}
+
+/// Drafts an order as the zone would whose data it concerns. `named`: the zone that the user has named.
+fn draft_in(
+    named: Option<String>,
+    known: &mut Knowledge,
+    out: &mut Outbox,
+    by: Option<GrantId>,
+    order: Order,
+) -> Result<Draft, OrderError> {
+    signing::check_order(&known.desired, by, &order)?;
+    let zone = visit::zone_of(&known.desired, &order, named);
+    let visit = visit::Visit::begin(known, zone.as_deref())?;
+    let draft = draft_of_kind(known, out, by, order).map(|draft| Draft {
+        writes: draft
+            .writes
+            .into_iter()
+            .map(|write| zones::translated(&known.desired, write))
+            .collect(),
+        ..draft
+    });
+    visit.end(known);
+    draft
 }
 
 fn draft_of_kind(
@@ -292,7 +317,13 @@ fn draft_of_kind(
         Order::CreateToken { .. } => Err(OrderError::Unsupported(
             "only the agent can create a token's key".into(),
         )),
-        Order::AddToken(id, record) => token::draft_token(&known.desired, &known.clock, id, record),
+        Order::AddToken(id, record) => token::draft_token(
+            &known.desired,
+            &known.clock,
+            id,
+            record,
+            &JoinTerms::default(),
+        ),
         Order::AddPerson(grant) => people::draft_grant(known, by, *grant),
         Order::RemovePerson(name) => people::draft_removal(known, by, &name),
         Order::SetQuota(name, quota) => people::draft_quota(&known.desired, &name, quota),

@@ -10,7 +10,7 @@ use crate::{
         knowledge::{Desired, Nodes},
     },
     registry::{Key, kind},
-    spec::NodeSpec,
+    spec::{NodeSpec, SpecError},
 };
 
 pub(super) fn draft_node_update(
@@ -29,8 +29,20 @@ pub(super) fn draft_node_update(
     if known.version != version {
         return Err(OrderError::OutOfSequence);
     }
-    // The role has its own entries, since this entry may be written on both sides of a partition at once.
     super::zone::check_node(desired, node, &known.spec, spec)?;
+    if let Some(name) = spec.labels.get(NodeSpec::DNS_LABEL)
+        && spec.dns_name().is_none()
+        && known.spec.labels.get(NodeSpec::DNS_LABEL) != Some(name)
+    {
+        let rule = "use a name such as office.example.com or office.example.com:7900";
+        return Err(SpecError::Label(
+            NodeSpec::DNS_LABEL,
+            name.escape_debug().take(80).collect(),
+            rule.to_owned(),
+        )
+        .into());
+    }
+    // The role has its own entries, since this entry may be written on both sides of a partition at once.
     let of_manager = |spec: &NodeSpec| NodeSpec {
         role: NodeSpec::MANAGER.into(),
         ..spec.clone()

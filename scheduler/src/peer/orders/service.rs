@@ -102,7 +102,7 @@ fn create(
     }
     add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
-    draft.warnings.extend(known.no_zone_warning(&spec));
+    draft.warnings.extend(known.zone_warning(&spec));
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));
@@ -117,7 +117,7 @@ pub(super) fn draft_update(
     spec_json: Option<&str>,
 ) -> Result<Draft, OrderError> {
     let service = service(&known.desired, id)?;
-    if service.version != version {
+    if !(service.spec_version..=service.version).contains(&version) {
         return Err(OrderError::OutOfSequence);
     }
     let (raw, spec) = next_spec(id, service, spec_json)?;
@@ -183,7 +183,7 @@ pub(super) fn draft_update(
     }
     add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
-    draft.warnings.extend(known.no_zone_warning(&spec));
+    draft.warnings.extend(known.zone_warning(&spec));
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));

@@ -3,10 +3,9 @@
 use shoal_membership::{NodeId, PublicKey, Signature};
 
 use super::draft::Draft;
-use crate::peer::knowledge::desired::zones::{with_zone, zone_in};
 use crate::{
     order::{Order, OrderError},
-    payload::{TokenRecord, json},
+    payload::TokenRecord,
     peer::{
         JoinDenied,
         knowledge::{Clock, Desired},
@@ -14,6 +13,10 @@ use crate::{
         outbox::write_requests::TokenRequest,
     },
     registry::{Admission, Key, kind},
+};
+use crate::{
+    registry::JoinTerms,
+    spec::{Availability, zone},
 };
 
 impl Tokens {
@@ -25,6 +28,7 @@ impl Tokens {
         clock: &Clock,
         key: PublicKey,
         (token, proof): (&str, Option<Signature>),
+        availability: Availability,
     ) -> Result<Option<Draft>, JoinDenied> {
         let node = key.node_id();
         if desired.registry.trust().is_revoked(&node) {
@@ -61,10 +65,10 @@ impl Tokens {
             });
             admission = admission.with_proof(&written.write, &proof.ok_or(JoinDenied::NoProof)?);
         }
-        let payload = match written.write.payload.as_deref().and_then(zone_in) {
-            Some(zone) => json(&admission).and_then(|payload| with_zone(&payload, &zone)),
-            None => json(&admission),
-        };
+        let mut terms = JoinTerms::read(written.write.payload.as_deref());
+        terms.availability =
+            Some(availability).filter(|wanted| terms.is_worker && *wanted != Availability::Active);
+        let payload = terms.payload_with(&admission);
         let mut draft = Draft::one(Key::system(kind::MEMBER, node.to_string()), payload, "");
         let use_key = Key::of(kind::TOKEN_USE, format!("{token}.{node}"));
         draft.writes.push((use_key, Some(b"{}".to_vec())));
@@ -89,7 +93,14 @@ pub(super) fn draft_token(
     clock: &Clock,
     id: String,
     record: TokenRecord,
+    terms: &JoinTerms,
 ) -> Result<Draft, OrderError> {
+    if let Some(name) = &terms.zone {
+        super::zone::check_name(desired, name)?;
+    }
+    if terms.is_worker {
+        super::features::require(desired, zone::FLEET_LEVEL, "a token for workers")?;
+    }
     if record.is_standing && desired.registry.grants().is_locked() {
         return Err(OrderError::People(
             "a locked cluster has no standing tokens: use `shoal token create`".to_owned(),
@@ -102,7 +113,7 @@ pub(super) fn draft_token(
     };
     Ok(Draft::one(
         Key::of(kind::TOKEN, id.clone()),
-        json(&record),
+        terms.payload_with(&record),
         id,
     ))
 }

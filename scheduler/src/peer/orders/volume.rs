@@ -94,10 +94,11 @@ pub(super) fn draft_release(
 ) -> Result<Draft, OrderError> {
     let name = name_of_slot(&slot);
     let Some(home) = known.desired.catalog.home(&slot) else {
-        if is_zoned(slot.0) {
+        if is_zoned(known.desired.catalog.data_slot(&slot).0) {
             return Err(OrderError::Volume(format!(
-                "{} has no data in this node's zone: run this on a manager of the zone that you mean",
-                slot_for_people(&known.desired, &slot)
+                "{} has no data in zone {}. To name another zone: --zone",
+                slot_for_people(&known.desired, &slot),
+                known.desired.zone()
             )));
         }
         return Err(OrderError::NotFound {

@@ -2,40 +2,20 @@
 
 use shoal_membership::{NodeId, ServiceId};
 
-use super::{draft::Draft, features, token};
+use super::features;
 use crate::{
     order::OrderError,
-    payload::{TokenRecord, VolumeHome},
+    payload::VolumeHome,
     peer::knowledge::{
-        Desired, Knowledge,
-        desired::{
-            catalog::slot_of_name,
-            zones::{ZoneData, with_zone},
-        },
+        Desired,
+        desired::{catalog::slot_of_name, zones::ZoneData},
     },
-    registry::kind,
     spec::{Mount, NodeSpec, ServiceSpec, SpecError, zone},
 };
 
-fn check_name(desired: &Desired, name: &str) -> Result<(), OrderError> {
+pub(super) fn check_name(desired: &Desired, name: &str) -> Result<(), OrderError> {
     zone::parse(name).map_err(SpecError::from)?;
     features::require(desired, zone::LEVEL, "a zone")
-}
-
-pub(super) fn draft_token(
-    known: &Knowledge,
-    id: &str,
-    record: TokenRecord,
-    zone: &str,
-) -> Result<Draft, OrderError> {
-    check_name(&known.desired, zone)?;
-    let mut draft = token::draft_token(&known.desired, &known.clock, id.to_owned(), record)?;
-    for (_, payload) in &mut draft.writes {
-        *payload = payload
-            .as_deref()
-            .and_then(|payload| with_zone(payload, zone));
-    }
-    Ok(draft)
 }
 
 /// A node can't leave a zone while it has data of the zone: no node could run the data's slot.
@@ -56,14 +36,15 @@ pub(super) fn check_node(
     if old == spec.zone() || desired.catalog.nodes_in(old).len() <= 1 {
         return Ok(());
     }
+    let mut specs = desired.catalog.services().values().map(|one| &one.spec);
+    if specs
+        .any(|spec| spec.is_per_zone() && spec.container().mounts.iter().any(Mount::is_local_data))
+    {
+        super::visit::check(desired, old)?;
+    }
     let data = ZoneData::read(&desired.registry, old);
     for slot in data.keys().filter_map(|key| slot_of_name(&key.name)) {
-        let homes = data
-            .payloads(|key| key.kind == kind::VOLUME_HOME && slot_of_name(&key.name) == Some(slot));
-        if let Some(home) = homes
-            .into_iter()
-            .max_by_key(VolumeHome::generation)
-            .map(VolumeHome::after_move)
+        if let Some(home) = data.home(slot).map(VolumeHome::after_move)
             && home.node == node.to_string()
             && desired
                 .catalog
@@ -88,6 +69,9 @@ pub(super) fn check_service(
 ) -> Result<(), OrderError> {
     if spec.is_per_zone() {
         features::require(desired, zone::LEVEL, ServiceSpec::PER_LABEL)?;
+    }
+    if spec.is_per_zone() && spec.mode.is_job() {
+        features::require(desired, zone::FLEET_LEVEL, "a job for each zone")?;
     }
     let before = own
         .and_then(|id| desired.catalog.services().get(&id))

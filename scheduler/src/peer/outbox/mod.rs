@@ -6,6 +6,7 @@
 //!
 //! It never decides what the node should do, and never sends an own write that is not on the disk.
 
+mod crash_loops;
 pub(super) mod disk;
 mod forwarding;
 pub(super) mod publishing;
@@ -80,7 +81,7 @@ impl Outbox {
 
     /// Sends a packet, with the root digests in front.
     pub(crate) fn datagram(&mut self, known: &Knowledge, to: NodeId, packet: &[u8]) {
-        let bytes = seal_datagram(known.nodes.heartbeat(&known.desired), packet);
+        let bytes = seal_datagram(known.heartbeat_for(&to), packet);
         self.effects.push_back(Effect::Datagram { to, bytes });
     }
 

@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
 use shoal_membership::codec;
 
-use super::Outbox;
+use super::{Outbox, crash_loops::CrashLoops};
 use crate::{
     observed::{
         DataReport, GUESTS_MAX, Guest, MOVES_MAX, MoveReport, PORTS_MAX, Phase, PortTrouble,
@@ -16,7 +16,7 @@ use crate::{
         Knowledge,
         knowledge::{Contact, Nodes, Revisions},
     },
-    task::{REPORTED_MAX, TaskReport},
+    task::{REPORTED_MAX, ServiceId, TaskReport},
 };
 
 /// The minimum time between two publications. A changed status does not wait.
@@ -38,6 +38,7 @@ pub(crate) struct Publisher {
     last: Option<Duration>,
     /// Topics on which this node has more to report than one record can hold. Other nodes don't see everything then.
     is_beyond: BTreeSet<Topic>,
+    crash_loops: CrashLoops,
 }
 
 impl Publisher {
@@ -58,6 +59,7 @@ impl Publisher {
             data: false,
             last: None,
             is_beyond: BTreeSet::new(),
+            crash_loops: CrashLoops::default(),
         }
     }
 
@@ -72,6 +74,10 @@ impl Publisher {
     pub(crate) fn status_changed(&mut self) {
         self.status = true;
         self.last = None;
+    }
+
+    pub(crate) fn zones_changed(&mut self) {
+        (self.tasks, self.refusals) = (true, true);
     }
 
     pub(crate) fn claims_changed(&mut self) {
@@ -92,10 +98,10 @@ impl Publisher {
             || self.moves
             || self.claims
             || self.data;
-        is_due.then(|| {
-            self.last
-                .map_or(Duration::ZERO, |at| at.saturating_add(PACE))
-        })
+        let earliest = self
+            .last
+            .map_or(Duration::ZERO, |at| at.saturating_add(PACE));
+        is_due.then_some(earliest).or(self.crash_loops.deadline())
     }
 }
 
@@ -123,6 +129,11 @@ impl Outbox {
             return;
         }
         self.publisher.last = Some(now);
+        self.publisher.tasks |= self
+            .publisher
+            .crash_loops
+            .deadline()
+            .is_some_and(|at| at <= now);
         if std::mem::take(&mut self.publisher.status) {
             let phase = known
                 .life
@@ -148,14 +159,25 @@ impl Outbox {
                 .collect();
             // Live tasks have priority, then the tasks that ended last.
             let rank = |task: &TaskReport| (task.state.is_terminal(), Reverse(task.state_at));
-            let body = self.within_limits(Topic::TASKS, tasks, REPORTED_MAX, rank);
-            self.publish(known, Topic::TASKS, body);
+            let damped = self.publisher.crash_loops.damped(known);
+            let topics = [Topic::TASKS, Topic::ZONE_TASKS];
+            for (topic, list) in by_audience(known, topics, [damped, tasks], |task| task.service) {
+                let body = self.within_limits(topic, list, REPORTED_MAX, rank);
+                self.publish_news(known, topic, body);
+            }
         }
         if std::mem::take(&mut self.publisher.refusals) {
             let refusals = known.tasks.own_refusals();
             let rank = |refusal: &Refusal| (refusal.service, refusal.slot);
-            let body = self.within_limits(Topic::REFUSALS, refusals, REFUSALS_MAX, rank);
-            self.publish(known, Topic::REFUSALS, body);
+            for (topic, list) in by_audience(
+                known,
+                [Topic::REFUSALS, Topic::ZONE_REFUSALS],
+                [refusals.clone(), refusals],
+                |one| one.service,
+            ) {
+                let body = self.within_limits(topic, list, REFUSALS_MAX, rank);
+                self.publish_news(known, topic, body);
+            }
         }
         if std::mem::take(&mut self.publisher.apart) {
             let apart = codec::encode(&known.contact.apart.said().to_vec());
@@ -201,7 +223,7 @@ impl Outbox {
             body = codec::encode(&list);
         }
         if self.publisher.is_beyond.insert(topic) {
-            let what = if topic == Topic::TASKS {
+            let what = if matches!(topic, Topic::TASKS | Topic::ZONE_TASKS) {
                 "runs more tasks than it can report: other nodes may start some of them again"
             } else {
                 "refuses more slots than it can report: other nodes may still expect it to run some of them"
@@ -209,6 +231,15 @@ impl Outbox {
             tracing::warn!(number = all, reported = list.len(), "this node {what}");
         }
         body
+    }
+
+    /// Like [`Self::publish`], but spares the uplinks a record that says nothing new.
+    pub(crate) fn publish_news(&mut self, known: &mut Knowledge, topic: Topic, body: Vec<u8>) {
+        if !known.desired.catalog.uses_zones()
+            || published(known, topic).is_none_or(|last| last.body != body)
+        {
+            self.publish(known, topic, body);
+        }
     }
 
     /// Publishes a record of this node.
@@ -227,6 +258,31 @@ impl Outbox {
             self.rumours.tell_record(record);
         }
     }
+}
+
+/// This node's last record on a topic, if it is of this incarnation.
+fn published(known: &Knowledge, topic: Topic) -> Option<&Record> {
+    let last = known.nodes.observed.get(&known.me(), topic);
+    last.filter(|last| last.incarnation == known.nodes.membership.me().incarnation)
+}
+
+/// The lists for the two topics of a subject. Readers prefer the record of the zone, so once there is one, it is kept up.
+fn by_audience<T: PartialEq>(
+    known: &Knowledge,
+    [common, of_zone]: [Topic; 2],
+    [mut shared, whole]: [Vec<T>; 2],
+    service_of: impl Fn(&T) -> ServiceId,
+) -> Vec<(Topic, Vec<T>)> {
+    let catalog = &known.desired.catalog;
+    let is_per_zone = |one: &T| catalog.per_zone().contains(&service_of(one));
+    let is_needed = catalog.is_fleet() && (shared != whole || whole.iter().any(is_per_zone));
+    if !is_needed && published(known, of_zone).is_none() {
+        return vec![(common, whole)];
+    }
+    if catalog.is_fleet() {
+        shared.retain(|one| catalog.services().contains_key(&service_of(one)) && !is_per_zone(one));
+    }
+    vec![(of_zone, whole), (common, shared)]
 }
 
 /// Handles a change of this node's tasks after which the node must decide about its tasks again.

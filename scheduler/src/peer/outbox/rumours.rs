@@ -8,6 +8,7 @@ use rand::{RngExt, seq::SliceRandom};
 use shoal_membership::NodeId;
 
 use super::Outbox;
+use crate::peer::Knowledge;
 use crate::{
     gossip::{Rumour, seal_message},
     observed::Record,
@@ -24,6 +25,8 @@ pub(super) const RUMOUR_BYTES_MAX: usize = 512 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Rumours {
     news: Rumour,
+    /// For each write, the zone to which it belongs.
+    zones: Vec<Option<String>>,
     bytes: usize,
     /// The peer that sent this node the news. It does not get the news back.
     pub(crate) heard_from: Option<NodeId>,
@@ -36,6 +39,7 @@ impl Rumours {
         let bytes = signed.to_bytes();
         if self.fits(bytes.len()) {
             self.news.writes.push(bytes);
+            self.zones.push(signed.write.key.zone().map(str::to_owned));
         }
     }
 
@@ -66,23 +70,24 @@ pub const fn fanout(peers: usize) -> usize {
 
 impl Outbox {
     /// Sends the news to a few peers.
-    pub(crate) fn flush_rumours(&mut self, nodes: &Nodes) {
+    pub(crate) fn flush_rumours(&mut self, known: &Knowledge) {
         let rumours = std::mem::take(&mut self.rumours);
         if rumours.news.writes.is_empty() && rumours.news.records.is_empty() {
             return;
         }
         let bytes = seal_message(&rumours.news);
-        for to in some_peers(nodes, self, rumours.heard_from) {
+        for to in some_peers(&known.nodes, self, rumours.heard_from) {
             self.effects.push_back(Effect::Rumour {
                 to,
                 bytes: bytes.clone(),
             });
         }
-        self.tell_other_zones(nodes, rumours, &bytes);
+        self.tell_other_zones(known, &rumours);
     }
 
     /// Sends news over one link to each zone. It crosses an uplink once: a neighbour has told the hub its own news itself.
-    fn tell_other_zones(&mut self, nodes: &Nodes, mut rumours: Rumours, all: &[u8]) {
+    fn tell_other_zones(&mut self, known: &Knowledge, rumours: &Rumours) {
+        let (desired, nodes) = (&known.desired, &known.nodes);
         let mut links = Vec::from_iter(&nodes.uplinks.links);
         links.sort_by_key(|(_, link)| link.expires_at);
         let source_zone = rumours
@@ -92,22 +97,31 @@ impl Outbox {
         let is_from_neighbour = rumours
             .source
             .is_some_and(|source| !nodes.presence.is_distant(&source));
-        rumours.news.writes.clear();
-        rumours
-            .news
-            .records
-            .retain(|record| record.node == nodes.me());
         for (zone, to) in
             BTreeMap::from_iter(links.into_iter().map(|(node, link)| (&link.zone, *node)))
         {
-            let bytes = match Some(zone) == source_zone
-                || (is_from_neighbour && nodes.uplinks.hubs.first() == Some(&to))
-            {
-                true if rumours.news.records.is_empty() => continue,
-                true => seal_message(&rumours.news),
-                false => all.to_vec(),
+            let has_heard = Some(zone) == source_zone
+                || (is_from_neighbour && nodes.uplinks.hubs.first() == Some(&to));
+            let scope = desired.scope_with(&to);
+            let is_needed = |zone: &str| scope.is_none_or(|branch| branch == zone);
+            let writes = rumours.news.writes.iter().zip(&rumours.zones);
+            let writes =
+                writes.filter(|(_, zone)| !has_heard && zone.as_deref().is_none_or(is_needed));
+            let records = rumours.news.records.iter().filter(|record| {
+                (!has_heard || record.node == nodes.me())
+                    && (!record.topic.is_of_zone()
+                        || is_needed(desired.catalog.zone_of(&record.node)))
+            });
+            let news = Rumour {
+                writes: writes.map(|(write, _)| write.clone()).collect(),
+                records: records.cloned().collect(),
             };
-            self.effects.push_back(Effect::Rumour { to, bytes });
+            if !(news.writes.is_empty() && news.records.is_empty()) {
+                self.effects.push_back(Effect::Rumour {
+                    to,
+                    bytes: seal_message(&news),
+                });
+            }
         }
     }
 }

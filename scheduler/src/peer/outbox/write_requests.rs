@@ -16,6 +16,7 @@ use crate::{
     },
     reconcile::SlotKey,
     registry::{Key, Signed},
+    spec::Availability,
 };
 
 /// The maximum number of requests that wait.
@@ -56,6 +57,7 @@ pub(crate) enum WriteRequest {
         key: PublicKey,
         token: String,
         proof: Option<Signature>,
+        availability: Availability,
     },
     /// A finding of this node.
     Machine {
@@ -124,6 +126,7 @@ impl WriteRequest {
                 key,
                 token,
                 proof,
+                availability: Availability::Active,
             }),
             _ => None,
         }

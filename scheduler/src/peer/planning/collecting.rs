@@ -1,9 +1,6 @@
 //! Collects the input for placement: which nodes may own slots, and which slots they run, refuse or hold data of.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use imbl::OrdMap;
 use shoal_membership::{
@@ -12,15 +9,10 @@ use shoal_membership::{
     codec,
 };
 
-use crate::spec::ServiceSpec;
 use crate::{
     job::Job,
     observed::{REFUSALS_MAX, Refusal, Topic},
-    peer::{
-        Knowledge,
-        knowledge::{Clock, Desired, Nodes, plan::EligibleNodes},
-        orders::volume::copies,
-    },
+    peer::{Knowledge, knowledge::plan::EligibleNodes, orders::placed},
     placement::{self, RunningSlot, RunningSlots},
     reconcile::SlotKey,
     task::{ServiceId, Slot},
@@ -47,13 +39,11 @@ pub(super) fn placement_input(known: &mut Knowledge) -> Option<placement::Input>
         load_caps: known.config.load_caps,
         services: services
             .iter()
-            .map(|(id, service)| (*id, in_own_zone(known, quotas.placed_spec(service))))
+            .map(|(id, service)| (*id, placed::in_own_zone(known, quotas.placed_spec(service))))
             .collect(),
         nodes: eligible.nodes.clone(),
         refusals: all_refusals(known, &eligible.may_refuse),
-        homes: first_homes(&known.desired)
-            .chain(placement_homes(&known.desired))
-            .collect(),
+        homes: placed::homes(&known.desired),
         running: match version.keeps_running_slots() {
             true => known.tasks.running_now.counted().clone(),
             false => run_by_paused(known, eligible),
@@ -97,8 +87,7 @@ fn eligible_nodes(known: &Knowledge) -> EligibleNodes {
             nodes.insert(*id, node);
         }
     }
-    let may_refuse =
-        |id: &NodeId| *id == known.me() || !refusals_of(&known.nodes, &known.clock, id).is_empty();
+    let may_refuse = |id: &NodeId| *id == known.me() || !refusals_of(known, id).is_empty();
     EligibleNodes {
         based_on: Some(revision_for_nodes(known)),
         nodes,
@@ -116,7 +105,7 @@ fn all_refusals(
         let refusals = if *node == known.me() {
             known.tasks.own_refusals()
         } else {
-            refusals_of(&known.nodes, &known.clock, node)
+            refusals_of(known, node)
         };
         for refusal in refusals {
             let service = known.desired.catalog.services().get(&refusal.service);
@@ -156,81 +145,17 @@ fn run_by_paused(known: &Knowledge, eligible: &EligibleNodes) -> OrdMap<NodeId, 
     paused.map(|node| (*node, slots(node))).collect()
 }
 
-fn refusals_of(nodes: &Nodes, clock: &Clock, node: &NodeId) -> Vec<Refusal> {
-    let now = clock.now.monotonic;
-    let record = nodes.observed.get(node, Topic::REFUSALS);
+fn refusals_of(known: &Knowledge, node: &NodeId) -> Vec<Refusal> {
+    let (nodes, now) = (&known.nodes, known.clock.now.monotonic);
+    let record = known
+        .record_of(node, [Topic::REFUSALS, Topic::ZONE_REFUSALS])
+        .map(|kept| kept.record());
     let mut refusals: Vec<Refusal> = record
         .filter(|record| nodes.presence.speaks_for(node, record.incarnation, now))
         .and_then(|record| codec::decode_known(&record.body).ok())
         .unwrap_or_default();
     refusals.truncate(REFUSALS_MAX);
     refusals
-}
-
-/// Where slots start while they have no home. A slot whose data a user has released may start anywhere.
-fn first_homes(desired: &Desired) -> impl Iterator<Item = (SlotKey, placement::Home)> {
-    let catalog = &desired.catalog;
-    catalog.services().iter().flat_map(move |(id, service)| {
-        let hostname = |node| {
-            let is_released = catalog
-                .left_homes()
-                .any(|(_, home)| home.is_released && home.service == service.spec.name);
-            catalog
-                .member(&node)
-                .filter(|_| {
-                    !(is_released || service.spec.is_per_zone() && desired.is_distant(&node))
-                })
-                .map(|node| node.facts.hostname.clone())
-        };
-        let homes = placement::Home::first_homes(&service.spec, hostname);
-        homes.into_iter().map(|(slot, home)| ((*id, slot), home))
-    })
-}
-
-fn placement_homes(desired: &Desired) -> BTreeMap<SlotKey, placement::Home> {
-    desired
-        .catalog
-        .homes()
-        .filter_map(|(slot, home)| {
-            let node: NodeId = home.node.parse().ok()?;
-            // An evicted node may come back with the data.
-            let known = desired.catalog.member(&node);
-            let hostname = known
-                .map(|_| {
-                    desired
-                        .catalog
-                        .name_of(&node)
-                        .unwrap_or(&home.node)
-                        .to_owned()
-                })
-                .unwrap_or_default();
-            let volume = home.volume.clone();
-            // If the node was removed, a slot with copies waits until one is restored.
-            let on_roster = known.is_some() || copies::has_copies(desired, &slot);
-            Some((
-                slot,
-                placement::Home {
-                    node,
-                    hostname,
-                    volume,
-                    on_roster,
-                },
-            ))
-        })
-        .collect()
-}
-
-/// Tells placement for which zone it plans a service that runs in each.
-fn in_own_zone(known: &Knowledge, spec: Arc<ServiceSpec>) -> Arc<ServiceSpec> {
-    if !spec.is_per_zone() {
-        return spec;
-    }
-    let is_wanted = known
-        .desired
-        .neighbours()
-        .iter()
-        .any(|id| placement::meets_constraints(&spec, *id, &known.placement_node(id)));
-    placement::in_zone(&spec, is_wanted.then(|| known.desired.zone()))
 }
 
 #[cfg(test)]

@@ -223,19 +223,53 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
         .and_then(|id| catalog.files().get(id.parse().ok()?))
         .unwrap_or(secret);
     if let Some(zone) = volume::zone_of_key(&secret.record.spec) {
-        // Only managers can seal the key to a new node of the zone.
-        let central = known
-            .desired
-            .promoted()
-            .filter(|node| catalog.zone_of(node) == catalog.centre());
-        let keepers = keepers(secret.record.id, central)
-            .into_iter()
-            .chain(keepers(secret.record.id, known.desired.promoted()).pop());
-        return keepers
-            .chain(catalog.nodes_in(zone).iter().copied())
-            .collect();
+        return with_head_office(
+            &known.desired,
+            secret,
+            catalog.nodes_in(zone).iter().copied(),
+        );
     }
-    let services = known.desired.catalog.services().values();
+    match catalog.files().placeholder_of(secret) {
+        Some((placeholder, zone)) => {
+            let users =
+                readers_by_use(known, placeholder, catalog.nodes_in(zone).iter()).into_iter();
+            with_head_office(
+                &known.desired,
+                secret,
+                users.filter(|node| catalog.zone_of(node) == zone),
+            )
+        }
+        None => readers_by_use(known, secret, catalog.roster().keys()),
+    }
+}
+
+/// Adds managers to the readers of a zone's secret, because only managers can seal it to a new node. Those of other shops
+/// get it only if the head office has none.
+fn with_head_office(
+    desired: &Desired,
+    secret: &File,
+    readers: impl Iterator<Item = NodeId>,
+) -> BTreeSet<NodeId> {
+    let mut managers = keepers(
+        secret.record.id,
+        desired
+            .promoted()
+            .filter(|node| desired.is_in_head_office(node)),
+    );
+    if managers.is_empty() {
+        managers = keepers(secret.record.id, desired.promoted());
+    }
+    readers.chain(managers).collect()
+}
+
+/// `candidates`: the nodes that are checked against the constraints of services for each zone.
+fn readers_by_use<'a>(
+    known: &Knowledge,
+    secret: &File,
+    candidates: impl Iterator<Item = &'a NodeId>,
+) -> BTreeSet<NodeId> {
+    let catalog = &known.desired.catalog;
+    let services = catalog.services().values();
     let users: Vec<_> = services
         .filter(|service| {
             let previous = service.previous.as_ref();
@@ -288,11 +322,13 @@ pub(crate) fn may_open(known: &Knowledge, secret: &File) -> BTreeSet<NodeId> {
         let demoted = owners.chain(all).filter(|node| trust.is_demoted(node));
         readers.extend(demoted.filter(may_open));
         // When a zone needs another of its nodes, it may be cut off.
-        for service in users.iter().filter(|service| service.spec.is_per_zone()) {
-            readers.extend(catalog.roster().keys().filter(|node| {
-                trust.is_demoted(node) && super::zones::suits(known, service.record.id, node)
-            }));
-        }
+        readers.extend(candidates.filter(|node| {
+            trust.is_demoted(node)
+                && users.iter().any(|service| {
+                    service.spec.is_per_zone()
+                        && super::zones::suits(known, service.record.id, node)
+                })
+        }));
     }
     readers
 }

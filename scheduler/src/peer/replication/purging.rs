@@ -164,14 +164,12 @@ impl Purging {
         let (root, me) = (desired.registry.digests().root(), desired.me());
         let all_agree = self.roster.iter().all(|node| {
             *node == me
-                || nodes
-                    .observed
-                    .zone_report(node)
-                    .is_some_and(|report| report.root == root)
-                || desired
-                    .heard
-                    .get(node)
-                    .is_some_and(|heard| heard.desired == root)
+                || nodes.observed.zone_report(node).is_some_and(|report| {
+                    report.root == root
+                        || (desired.catalog.is_fleet()
+                            && report.common_root == desired.registry.common_digest())
+                })
+                || desired.agrees_with(node)
         });
         if all_agree {
             let known = self.known_since.keys().copied().collect::<Vec<_>>();

@@ -33,11 +33,10 @@ pub(crate) fn choose_generation(desired: &mut Desired, leased: &mut Leased, out:
 /// Whether every other member has sent a root digest in this run, and the last one equals this node's own. If this
 /// node knows no other members, it may have forgotten them, so the answer is no.
 fn all_hold_what_this_node_holds(desired: &Desired) -> bool {
-    let (root, me) = (desired.registry.digests().root(), desired.me());
-    let heard = |node| desired.heard.get(node).map(|heard| heard.desired);
+    let me = desired.me();
     let roster = desired.catalog.roster();
     let mut others = roster.keys().filter(|node| **node != me);
-    roster.len() > 1 && others.all(|node| heard(node) == Some(root))
+    roster.len() > 1 && others.all(|node| desired.agrees_with(node))
 }
 
 /// Starts a new generation if another node names later writes of this node than the node itself knows.

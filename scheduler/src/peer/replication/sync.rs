@@ -72,9 +72,11 @@ pub(crate) struct Sync {
     pub(crate) wanted: BTreeMap<NodeId, ExpectedAnswer>,
     /// For each running sync, the root digests of the peer and of this node at its start.
     pub(crate) under_way: BTreeMap<NodeId, (Heartbeat, Heartbeat)>,
+    /// The running syncs that are limited to a branch, with its name.
+    pub(crate) scopes: BTreeMap<NodeId, String>,
     fruitless: BTreeMap<NodeId, Fruitless>,
-    /// For nodes of other zones: the digests of both registries, and since when they have had these values.
-    unchanged: BTreeMap<NodeId, ([u64; 2], Duration)>,
+    /// For nodes of other zones: how the digests of both registries differ, and since when.
+    unchanged: BTreeMap<NodeId, (u64, Duration)>,
     /// Whether `Desired::heard` may have entries of dead nodes.
     may_hold_absent: bool,
     next_members: Duration,
@@ -89,6 +91,7 @@ impl Sync {
             unequal: BTreeMap::new(),
             wanted: BTreeMap::new(),
             under_way: BTreeMap::new(),
+            scopes: BTreeMap::new(),
             fruitless: BTreeMap::new(),
             unchanged: BTreeMap::new(),
             may_hold_absent: false,
@@ -163,15 +166,14 @@ impl Sync {
     /// Whether the syncs of a node of another zone fail to make both registries equal. Only in its own syncs does this node
     /// accept purges, and learn which of its writes are refused.
     pub(crate) fn is_stuck(&mut self, known: &Knowledge, from: NodeId, theirs: Heartbeat) -> bool {
-        let (roots, now) = (
-            [theirs.desired, known.desired.registry.digests().root()],
-            known.clock.now.monotonic,
-        );
-        let last = self.unchanged.entry(from).or_insert((roots, now));
-        if last.0 != roots {
-            *last = (roots, now);
+        // A digest is the XOR of its parts. So entries that both nodes get rarely change the difference.
+        let difference = theirs.desired ^ known.desired.root_for(&from);
+        let now = known.clock.now.monotonic;
+        let last = self.unchanged.entry(from).or_insert((difference, now));
+        if last.0 != difference {
+            *last = (difference, now);
         }
-        roots[0] != roots[1] && now >= last.1 + STUCK_AFTER
+        difference != 0 && now >= last.1 + STUCK_AFTER
     }
 
     /// Handles the root digests that came with a peer's packet.
@@ -182,7 +184,7 @@ impl Sync {
         from: NodeId,
         theirs: Heartbeat,
     ) {
-        let ours = known.nodes.heartbeat(&known.desired);
+        let ours = known.heartbeat_for(&from);
         known.desired.heard.insert(from, theirs);
         self.may_hold_absent |= !known.nodes.presence.is_alive(&from);
         let is_equal = theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
@@ -247,10 +249,7 @@ impl Sync {
         {
             return;
         }
-        let (now, ours) = (
-            known.clock.now.monotonic,
-            known.nodes.heartbeat(&known.desired),
-        );
+        let now = known.clock.now.monotonic;
         let due: Vec<(NodeId, Unequal)> = self
             .unequal
             .iter()
@@ -258,6 +257,7 @@ impl Sync {
             .map(|(node, unequal)| (*node, *unequal))
             .collect();
         for (node, unequal) in due {
+            let ours = known.heartbeat_for(&node);
             // If this node's state has changed, the peer's next packet shows whether the two states still differ.
             let is_equal =
                 unequal.theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
@@ -326,17 +326,24 @@ impl Sync {
         if !known.nodes.presence.is_alive(&peer) || self.under_way.contains_key(&peer) {
             return;
         }
-        let ours = known.nodes.heartbeat(&known.desired);
+        let ours = known.heartbeat_for(&peer);
         let theirs = known.desired.heard.get(&peer).copied().unwrap_or(ours);
         tracing::debug!(%peer, "comparing this node's state with a peer's");
         self.under_way.insert(peer, (theirs, ours));
         let members = known.nodes.membership.digest();
-        let question = comparison(&known.desired.registry, &known.nodes.observed, members);
+        let question = match known.desired.scope_with(&peer) {
+            Some(zone) => {
+                self.scopes.insert(peer, zone.to_owned());
+                known.digests_for(zone).comparison(zone)
+            }
+            None => comparison(&known.desired.registry, &known.nodes.observed, members),
+        };
         calls.ask(known, out, peer, Purpose::Compare, &question);
     }
 
     /// Handles the end of a sync. Returns whether a sync with this peer was under way and is complete.
     pub(crate) fn sync_ended(&mut self, peer: NodeId, is_complete: bool) -> bool {
+        self.scopes.remove(&peer);
         let Some(roots) = self.under_way.remove(&peer) else {
             return false;
         };

@@ -37,10 +37,7 @@ impl LeaseGap {
         let may_know_more = |node: NodeId| {
             node != known.me()
                 && (now < last + MEETS_ALL_IN || known.nodes.presence.is_alive(&node))
-                && desired
-                    .heard
-                    .get(&node)
-                    .is_none_or(|heard| heard.desired != desired.registry.digests().root())
+                && !desired.agrees_with(&node)
         };
         last >= first + LONG_LACK
             && now < last + DELAY_MAX

@@ -35,6 +35,13 @@ fn file(
     // Connected nodes have the same registry, so no other node has the file either.
     let found = files.find(kind, id, name);
     let found = found.ok_or_else(|| Missing::anywhere(missing()))?;
+    let (spec, zone) = (&found.record.spec, desired.zone());
+    let found = match spec.is_per_zone() {
+        false => found,
+        true => files.named(kind, &format!("{}.{zone}", spec.name)).ok_or_else(|| {
+            Missing::anywhere(format!("preparing; {kind} {name} has no value for zone {zone}: shoal {kind} create --zone {zone} {name} FILE"))
+        })?,
+    };
     let record = &found.record;
     let contents = desired.contents_of(record);
     let contents = contents
@@ -54,7 +61,7 @@ fn file(
     Ok(TaskFile {
         kind,
         id: record.id,
-        name: record.spec.name.clone(),
+        name: spec.name.clone(),
         target: target_of(reference),
         is_template: record.spec.is_template(),
         contents,

@@ -17,8 +17,8 @@ use crate::{
     volume::home_of,
 };
 
-/// How long a node listens for the report of another node that has taken the same slot.
-const LISTENS_FOR: Duration = Duration::from_millis(300);
+/// How long a task waits at most for a plan that is due.
+const PLAN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Running {
     /// Checks that no other node is about to create the volumes of this task, for the same slot or one that shares them.
@@ -28,6 +28,14 @@ impl Running {
         id: TaskId,
         spec: &ServiceSpec,
     ) -> Result<(), Missing> {
+        if spec.is_per_zone()
+            && known.desired.entered_zone_at.is_some()
+            && known.desired.catalog.is_fleet()
+        {
+            return Err(Missing::anywhere(
+                "preparing; waits until the nodes agree what this node's new zone runs".to_owned(),
+            ));
+        }
         let slot = known.tasks.own.get(&id).map(LocalTask::slot_key);
         let catalog = &known.desired.catalog;
         let home = slot.and_then(|slot| catalog.member(&catalog.home(&slot)?.node.parse().ok()?));
@@ -40,12 +48,14 @@ impl Running {
             *node != known.me() && !(spec.is_per_zone() && known.desired.is_distant(node))
         };
         let sharers = own_sharers(known, &slot);
-        let waited = self
-            .waiting
-            .get(&id)
-            .map(|since| known.clock.now.monotonic.saturating_sub(*since));
+        let waited = self.waiting.get(&id).map_or(Duration::ZERO, |since| {
+            known.clock.now.monotonic.saturating_sub(*since)
+        });
+        let awaits_plan = known.placing.in_flight.is_some() || known.placing.plan_at.is_some();
+        let is_unsure =
+            waited < known.config.timing.wait_for_news() || (awaits_plan && waited < PLAN_WAIT_MAX);
         for node in known.nodes.living_members().filter(is_near) {
-            if waited.unwrap_or_default() < LISTENS_FOR && spec.first_home() != Some(known.me()) {
+            if is_unsure && spec.first_home() != Some(known.me()) {
                 return Err(Missing::anywhere("preparing".to_owned()));
             }
             if is_starting(known, &node, &slot)

@@ -176,7 +176,8 @@ impl Running {
         Ok(())
     }
 
-    /// Claims back the homes that other nodes have recorded for slots that this node has been running all the time.
+    /// Claims back the homes that other nodes have recorded for slots that this node has been running all the time. Also
+    /// claims those of removed nodes without a copy: otherwise, a task without data would replace this one.
     pub(super) fn claim_homes(&mut self, known: &Knowledge, out: &mut Outbox) {
         let me = known.me().to_string();
         let own = known.desired.catalog.roster().get(&known.me());
@@ -199,7 +200,14 @@ impl Running {
                 continue;
             }
             let is_running = task.report.state == TaskState::Running && !task.is_stopping();
-            let Some(epoch) = epochs.get(&slot).filter(|epoch| **epoch < home.epoch) else {
+            let trust = known.desired.registry.trust();
+            let is_lost = home.node.parse().is_ok_and(|node| trust.is_revoked(&node))
+                && epochs.get(&slot).is_none_or(|own| *own <= home.epoch)
+                && home.generation() == 0
+                && known.desired.may_keep_data(&known.me(), slot.0)
+                && !volume::copies::has_copies(&known.desired, &slot);
+            let earlier = epochs.get(&slot).filter(|epoch| **epoch < home.epoch);
+            let Some(epoch) = earlier.or(is_lost.then_some(&home.epoch)) else {
                 continue;
             };
             if is_running && is_active && known.life.stopping.is_none() {

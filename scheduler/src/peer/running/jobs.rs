@@ -4,13 +4,9 @@ use std::time::Duration;
 
 use super::Running;
 use crate::{
-    payload::{JobRecord, json},
     peer::{
         Knowledge, Outbox,
-        knowledge::{
-            Desired,
-            desired::service::{Service, job_key},
-        },
+        knowledge::{Desired, desired::service::Service},
     },
     task::{ServiceId, Slot, TaskId, TaskState},
     timetable::{Due, is_plausible},
@@ -84,11 +80,10 @@ impl Running {
             0 => job.finished_after(slot.1, report.run),
             time => time,
         };
-        let key = job_key(at.0, at.1, desired.me());
-        let written = || desired.registry.read_as::<JobRecord>(&key);
-        let record = self.runs.entry(at);
-        let record =
-            record.or_insert_with(|| written().map(|(record, _)| record).unwrap_or_default());
+        let record = self
+            .runs
+            .entry(at)
+            .or_insert_with(|| desired.own_runs(&service.record, service.update));
         let before = record.behind.entry(number).or_default();
         let is_void =
             |time: u64| report.scheduled_for > 0 && !is_plausible(time, known.clock.now.wall);
@@ -112,6 +107,12 @@ impl Running {
         }
     }
 
+    /// Keeps the runs in this node's former zone from counting for its new one.
+    pub(crate) fn forget_runs_of_zone(&mut self, desired: &Desired) {
+        self.runs
+            .retain(|(service, _), _| !desired.catalog.per_zone().contains(service));
+    }
+
     /// Writes the finished runs to the registry. Forgets the runs of jobs that were removed or requested again.
     pub(super) fn write_runs(&mut self, desired: &Desired, out: &mut Outbox) {
         let services = desired.catalog.services();
@@ -122,13 +123,9 @@ impl Running {
         };
         self.runs
             .retain(|(service, update), _| is_current(service, *update));
-        let me = desired.me();
-        let records = self.runs.iter();
-        let records: Vec<_> = records
-            .map(|((service, update), record)| (job_key(*service, *update, me), json(record)))
-            .collect();
-        for (key, record) in records {
-            out.record_fact(desired, key, record);
+        for ((service, update), runs) in &self.runs {
+            let (key, payload) = desired.with_runs(&services[service].record, *update, runs);
+            out.record_fact(desired, key, payload);
         }
     }
 }

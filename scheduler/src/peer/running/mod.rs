@@ -154,6 +154,9 @@ impl Running {
         self.note_adopted_runs(known, out);
         self.write_runs(&known.desired, out);
         self.updating.look_at_updates(known, out);
+        let uplinks = &mut known.nodes.uplinks;
+        uplinks.is_stale |= uplinks.turns != self.updating.turns;
+        uplinks.turns.clone_from(&self.updating.turns);
         self.note_services_that_run(known);
         self.stop_tasks_without_devices(known, out);
         self.stop_tasks_without_namespaces(known, out);

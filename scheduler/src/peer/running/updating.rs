@@ -39,6 +39,8 @@ pub(super) struct Updating {
     /// When this node first saw each finding that no node has recorded yet (monotonic).
     seen: BTreeMap<(ServiceId, u64, Finding), Duration>,
     look_again_at: Option<Duration>,
+    /// What the branches must be told.
+    pub(super) turns: Vec<crate::observed::Turn>,
 }
 
 impl Updating {
@@ -107,7 +109,7 @@ impl Updating {
             slots: &slots,
         };
         let progress = match known.desired.catalog.uses_zones() && !stage.is_over() {
-            true => super::zones::progress(known, service, &rollout),
+            true => super::zones::progress(known, service, &rollout, &mut self.turns),
             false => rollout.look(now),
         };
         tracing::debug!(service = %id, update, ?stage, ?slots, ?progress, "checking a service update");
@@ -127,6 +129,11 @@ impl Updating {
                     &slots,
                     progress.failed.is_none(),
                 ),
+            };
+            // After a node has stood still, its tasks seem to have run all the time, until it reports their ends.
+            let wait = match progress.failed {
+                Some(_) => wait,
+                None => wait.saturating_add(known.config.timing.wait_for_news()),
             };
             self.write_down(known, out, (id, update), found, wait, former)
         });

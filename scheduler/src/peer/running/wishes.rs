@@ -8,7 +8,13 @@ use crate::{
     payload::VolumeMove,
     peer::{
         Knowledge, Outbox,
-        knowledge::Desired,
+        knowledge::{
+            Desired,
+            desired::{
+                catalog::slot_of_name,
+                zones::{ZoneData, is_zoned},
+            },
+        },
         orders::volume::{group::Group, moving},
     },
     placement,
@@ -101,17 +107,23 @@ fn remove_other_orders(desired: &Desired, out: &mut Outbox, wishes: &[Wish]) {
     for (key, _, _) in desired.registry.of_kind("default", kind::VOLUME_MOVE) {
         let order = desired.registry.read_as::<VolumeMove>(key);
         let is_over = order.is_some_and(|(order, _)| {
-            let is_of_worker =
-                |from| desired.registry.trust().is_demoted(&from) && !desired.is_distant(&from);
-            let has_moved = || {
-                desired.catalog.homes().any(|(slot, home)| {
-                    home.node != order.from
-                        && moving::order_key(&desired.catalog.data_slot(&slot)) == *key
-                })
+            let is_done_by_worker = |from: NodeId| {
+                let zone = desired.catalog.zone_of(&from);
+                let home = slot_of_name(&key.name)
+                    .filter(|_| {
+                        desired.may_endorse()
+                            && desired.registry.trust().is_demoted(&from)
+                            && desired.follows(zone)
+                    })
+                    .and_then(|slot| match is_zoned(slot.0) {
+                        true => ZoneData::read(&desired.registry, zone).home(slot),
+                        false => desired.catalog.home(&slot).cloned(),
+                    });
+                home.is_some_and(|home| home.after_move().node != order.from)
             };
             (order.from == desired.me().to_string()
                 && wishes.iter().all(|wish| wish.order != order.id))
-                || (order.from.parse().is_ok_and(is_of_worker) && has_moved())
+                || order.from.parse().is_ok_and(is_done_by_worker)
         });
         if is_over {
             out.record_fact(desired, key.clone(), None);

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use crate::{
+    observed::Turn,
     peer::{
         knowledge::{Knowledge, desired::service::Service},
         planning::zones,
@@ -18,8 +19,29 @@ use crate::{
 /// How long a node that has started while it is cut off waits for the reports of other zones.
 const REPORTS_WAIT_MAX: Duration = Duration::from_secs(1_800);
 
-/// The progress of an unfinished update in a cluster with zones.
-pub(super) fn progress(known: &Knowledge, service: &Service, rollout: &Rollout<'_>) -> Progress {
+/// Whether a manager of the head office says that this node's zone may begin an update.
+fn has_turn(known: &Knowledge, service: &Service) -> bool {
+    let (desired, nodes) = (&known.desired, &known.nodes);
+    let managers = desired
+        .promoted()
+        .filter(|node| desired.is_in_head_office(node) && nodes.presence.is_alive(node));
+    let mut turns = managers
+        .filter_map(|node| nodes.observed.zone_report(&node))
+        .flat_map(|report| &report.turns);
+    turns.any(|turn| {
+        (turn.service, turn.update, turn.template)
+            == (service.record.id, service.update, service.template)
+            && turn.zones.iter().any(|zone| zone == desired.zone())
+    })
+}
+
+/// The progress of an unfinished update in a cluster with zones. A manager of the head office adds to `turns`.
+pub(super) fn progress(
+    known: &Knowledge,
+    service: &Service,
+    rollout: &Rollout<'_>,
+    turns: &mut Vec<Turn>,
+) -> Progress {
     let (now, all, config) = (
         known.clock.now.monotonic,
         zones::seen(known, service),
@@ -49,9 +71,27 @@ pub(super) fn progress(known: &Knowledge, service: &Service, rollout: &Rollout<'
             .is_some_and(|own| own.is_touched);
     let is_rollback = service.unfinished().is_some_and(update::Stage::is_rollback);
     let is_done = |seen: &ZoneSeen| seen.is_done(wait, now) || (is_rollback && !seen.is_reachable);
-    let is_open = !stops
-        && is_informed
-        && update::zones::is_open(&service.spec, &all, known.desired.zone(), is_done);
+    let (desired, own) = (&known.desired, known.desired.zone());
+    let next = update::zones::next(&service.spec, &all, is_done);
+    if !stops && desired.catalog.is_fleet() && desired.manages_fleet(&known.me()) {
+        let waiting = next.iter().filter(|zone| {
+            all[**zone].is_reachable && !all[**zone].is_touched && all[**zone].is_behind()
+        });
+        let zones = Vec::from_iter(waiting.map(|zone| (*zone).to_owned()));
+        turns.extend((!zones.is_empty()).then_some(Turn {
+            service: service.record.id,
+            update: service.update,
+            template: service.template,
+            zones,
+        }));
+    }
+    let is_next = match desired.is_branch() {
+        true => has_turn(known, service),
+        false => next.contains(&own),
+    };
+    let needs_no_turn = all.get(own).is_none_or(|seen| seen.is_touched)
+        || service.spec.first_zones().any(|name| name == own);
+    let is_open = !stops && is_informed && (needs_no_turn || is_next);
     let mut progress = Rollout {
         goes_on: rollout.goes_on && is_open,
         ..rollout.clone()
@@ -70,7 +110,8 @@ pub(super) fn progress(known: &Knowledge, service: &Service, rollout: &Rollout<'
         .filter_map(|seen| seen.updated_at)
         .flat_map(|at| [wait, config.monitor()].map(|wait| at.saturating_add(wait)));
     Progress {
-        is_finished: all.values().all(|seen| seen.is_done(config.monitor(), now)),
+        is_finished: !desired.is_branch()
+            && all.values().all(|seen| seen.is_done(config.monitor(), now)),
         failed: failures.min().copied().filter(|_| stops),
         look_again_at: times
             .filter(|at| *at > now)

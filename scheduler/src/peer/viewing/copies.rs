@@ -16,23 +16,33 @@ use crate::{
 pub(in crate::peer) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
     let catalog = &known.desired.catalog;
     for (slot, home) in catalog.homes() {
-        let Some(spec) = catalog.services().get(&slot.0).map(|one| &one.spec) else {
-            continue;
-        };
-        if catalog.is_left(&slot, home) {
-            continue;
+        if !catalog.is_left(&slot, home) {
+            view.homes
+                .extend(home.node.parse().map(|node| (slot, node)));
         }
-        view.homes
-            .extend(home.node.parse().map(|node| (slot, node)));
-        let settings = spec.copies();
-        if settings.is_none() && home.restore.is_none() {
-            continue;
+        if let Some((copies, warnings)) = of_slot(known, &slot, home, "") {
+            view.warnings.extend(warnings);
+            view.copies.push(copies);
         }
-        let copies = view_of(known, &slot, home, settings.is_some());
-        let name = format!("{}.{}", spec.name, slot.1);
-        view.warnings.extend(warnings(known, &name, &copies));
-        view.copies.push(copies);
     }
+}
+
+/// The copies of a slot, and the warnings about them. `ending` follows the slot's name.
+pub(super) fn of_slot(
+    known: &Knowledge,
+    slot: &SlotKey,
+    home: &VolumeHome,
+    ending: &str,
+) -> Option<(CopiesView, Vec<String>)> {
+    let catalog = &known.desired.catalog;
+    let spec = &catalog.services().get(&slot.0)?.spec;
+    let gets_copies = spec.copies().is_some();
+    if catalog.is_left(slot, home) || !(gets_copies || home.restore.is_some()) {
+        return None;
+    }
+    let copies = view_of(known, slot, home, gets_copies);
+    let warnings = warnings(known, &format!("{}.{}{ending}", spec.name, slot.1), &copies);
+    Some((copies, warnings))
 }
 
 fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bool) -> CopiesView {

@@ -11,7 +11,12 @@ use crate::{
 };
 
 /// The whole cluster, as this node sees it.
-pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterView {
+pub(in crate::peer) fn view(
+    known: &mut Knowledge,
+    tokens: &Tokens,
+    others: &mut super::other_zones::OtherZones,
+) -> ClusterView {
+    others.refresh(known);
     let pending = super::pending_slots(known);
     let mut tasks = super::task_views(known);
     let stuck = tasks
@@ -77,7 +82,10 @@ pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterVi
             .map_or(0, Entry::version),
         held_back: super::held_back(&known.desired, &known.clock),
         partitions: known.contact.partitions.reports(),
-        desired_root: known.desired.registry.digests().root(),
+        desired_root: match desired.catalog.is_fleet() {
+            true => desired.registry.common_digest(),
+            false => desired.registry.digests().root(),
+        },
         warnings: super::warnings::warnings(&known.desired, &known.clock, &tokens),
         tokens,
         people: People {
@@ -88,6 +96,7 @@ pub(in crate::peer) fn view(known: &mut Knowledge, tokens: &Tokens) -> ClusterVi
     super::addresses::fill_in(&known.desired, &mut view);
     super::copies::fill_in(known, &mut view);
     super::recovery::fill_in(known, &mut view);
+    others.fill_in(&mut view);
     super::zones::fill_in(known, &mut view);
     view
 }

@@ -1,21 +1,50 @@
 //! What users see of zones.
 
-use super::super::{knowledge::Knowledge, planning::zones};
+use super::{
+    super::{knowledge::Knowledge, planning::zones},
+    other_zones::OtherZones,
+};
 use crate::{
+    peer::knowledge::desired::service::Service,
     spec::zone,
-    view::{ClusterView, ServiceInZone, ZoneView, harmless},
+    update::zones::ZoneSeen,
+    view::{ClusterView, JobView, ServiceInZone, ZoneView, harmless},
 };
 
 const NAMED_MAX: usize = 10;
 
-pub(in crate::peer) fn all(known: &Knowledge) -> Vec<ZoneView> {
+/// The state of a service in the zones in which this node knows it.
+fn seen<'a>(
+    known: &'a Knowledge,
+    service: &Service,
+) -> std::collections::BTreeMap<&'a str, ZoneSeen> {
+    let mut all = zones::seen(known, service);
+    all.retain(|zone, _| !service.spec.is_per_zone() || known.desired.follows(zone));
+    all
+}
+
+/// Whether a zone lacks tasks of the current spec, or runs of a job. `done`: what it has recorded of that job.
+fn is_behind(service: &Service, seen: &ZoneSeen, done: Option<JobView>) -> bool {
+    let mode = &service.spec.mode;
+    if !mode.is_job() {
+        return seen.is_behind() || !seen.failed.is_empty() && seen.running < seen.wanted;
+    }
+    let runs = if mode.is_global() {
+        seen.wanted
+    } else {
+        mode.completions() * seen.wanted.min(1)
+    };
+    service.timetable.is_none() && done.map_or(0, |job| job.completed) < runs
+}
+
+pub(in crate::peer) fn all(known: &Knowledge, others: &OtherZones) -> Vec<ZoneView> {
     let (me, catalog, nodes) = (known.me(), &known.desired.catalog, &known.nodes);
     let services = Vec::from_iter(
         catalog
             .services()
             .values()
-            .filter(|one| !one.spec.mode.is_job())
-            .map(|one| (one, zones::seen(known, one))),
+            .filter(|one| !one.spec.mode.is_job() || one.spec.is_per_zone())
+            .map(|one| (one, seen(known, one))),
     );
     catalog
         .zones()
@@ -36,10 +65,15 @@ pub(in crate::peer) fn all(known: &Knowledge) -> Vec<ZoneView> {
                     Some(nodes.observed.zone_report(node)?.uplink_bytes)
                 }
             });
-            let pending = alive
-                .clone()
-                .filter_map(|node| nodes.observed.zone_report(node))
-                .flat_map(|report| &report.pending);
+            let pending = Vec::from_iter(
+                alive
+                    .clone()
+                    .flat_map(|node| nodes.observed.pending_of(node)),
+            );
+            let done = |job: &Service| match name == known.desired.zone() {
+                true => super::job_view(job),
+                false => others.0.get(name)?.jobs.get(&job.record.id).copied(),
+            };
             let services = services.iter().filter_map(|(service, all)| {
                 let seen = all
                     .get(name.as_str())
@@ -48,18 +82,26 @@ pub(in crate::peer) fn all(known: &Knowledge) -> Vec<ZoneView> {
                     name: service.spec.name.clone(),
                     running: seen.running,
                     wanted: seen.wanted,
-                    is_behind: seen.is_behind()
-                        || !seen.failed.is_empty() && seen.running < seen.wanted,
+                    is_behind: is_behind(service, seen, done(service)),
                     pending: pending
-                        .clone()
+                        .iter()
                         .find(|one| one.service == service.record.id)
-                        .map(|one| harmless(&one.reason))
+                        // Placement knows no copies, so its advice may lose data.
+                        .map(|one| {
+                            harmless(
+                                one.reason
+                                    .split(". To start without")
+                                    .next()
+                                    .unwrap_or_default(),
+                            )
+                        })
                         .unwrap_or_default(),
                 })
             });
             ZoneView {
                 name: name.clone(),
                 nodes: members.len(),
+                is_watched: known.desired.follows(name) || catalog.is_head_office(name),
                 is_split: nodes.uplinks.split.contains(name),
                 silent_for: lost_at
                     .filter(|_| !nodes.reaches_zone(&known.desired, name))
@@ -114,9 +156,16 @@ pub(super) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
         if !service.spec.is_per_zone() && service.unfinished().is_none() {
             continue;
         }
-        let all = zones::seen(known, service);
+        let all = seen(known, service);
         if service.spec.is_per_zone() {
-            shown.desired_tasks = all.values().map(|seen| seen.wanted).sum();
+            let done = shown
+                .job
+                .filter(|_| service.spec.mode.is_global() && service.timetable.is_none());
+            shown.desired_tasks = all
+                .values()
+                .map(|seen| seen.wanted)
+                .sum::<u64>()
+                .saturating_sub(done.map_or(0, |job| job.completed));
             // A worker needs the images and networks before a neighbour fails.
             for node in view
                 .nodes

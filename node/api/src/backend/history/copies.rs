@@ -12,7 +12,7 @@ pub(super) fn between(before: &ClusterView, after: &ClusterView, since: Duration
     let mut events = Vec::new();
     let name_of = |node| after.nodes.get(&node).map(|node| node.hostname.clone());
     for now in &after.copies {
-        let known = before.copies_of(now.service, now.slot);
+        let known = before.copies_near(now.home.unwrap_or(before.this_node), now.service, now.slot);
         let name = after
             .services
             .get(&now.service)

@@ -6,6 +6,7 @@ mod data;
 mod services;
 mod sites;
 mod text;
+mod zones;
 
 use std::time::Duration;
 
@@ -42,6 +43,9 @@ pub(crate) async fn all(State(handle): State<AgentHandle>) -> Response {
     services::add(&mut text, &handle, &view, &reading);
     data::add(&mut text, &view, &handle.protection());
     sites::add(&mut text, &handle);
+    if let Ok(Ok(all)) = timeout(ANSWER_TIME_MAX, crate::cluster::zones::ask(&handle)).await {
+        zones::add(&mut text, all.states);
+    }
     machine(&mut text, &reading.usage);
     (
         [(
@@ -105,12 +109,15 @@ fn nodes(text: &mut Text, view: &ClusterView, usage: &Usage) {
     nodes.truncate(NODES_MAX);
     let of =
         |node: &NodeView| labels([("node", &node.hostname), ("node_id", &node.id.to_string())]);
-    let up = nodes
-        .iter()
-        .map(|node| (of(node), f64::from(node.status != NodeStatus::Down)));
+    let up = nodes.iter().map(|node| {
+        (
+            of(node),
+            f64::from(node.status != NodeStatus::Down && !view.is_offline(node.id)),
+        )
+    });
     text.add(
         "shoal_node_up",
-        "0 if this node sees that node as down, and otherwise 1.",
+        "0 if this node sees that node as down or its zone as offline, and otherwise 1.",
         up,
     );
     let lost = nodes

@@ -107,6 +107,9 @@ impl<'a> App<'a> {
         for (service, port) in self
             .services
             .iter()
+            .filter(|one| {
+                !one.spec.is_per_zone() || self.nodes_of(one).any(|node| !view.is_distant(node))
+            })
             .flat_map(|one| one.ports.iter().map(move |port| (one, port)))
             .take(URLS_MAX)
         {

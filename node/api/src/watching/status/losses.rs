@@ -136,8 +136,13 @@ impl Death<'_> {
     fn tasks(&self, app: &App<'_>) -> Option<Loss> {
         let losses = app.services.iter().filter_map(|service| {
             let spec = &service.spec;
-            app.nodes_of(service).next()?;
-            let is_only_here = app.nodes_of(service).all(|node| node == self.node.id);
+            let counts =
+                |node: &_| !spec.is_per_zone() || self.view.zone_of(*node) == self.node.spec.zone();
+            app.nodes_of(service).find(counts)?;
+            let is_only_here = app
+                .nodes_of(service)
+                .filter(counts)
+                .all(|node| node == self.node.id);
             if !self.has_majority
                 && (is_only_here || self.stops_leases)
                 && spec.needs_lease()

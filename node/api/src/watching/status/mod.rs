@@ -1,8 +1,9 @@
-//! `GET /shoal/v1/status`: what is wrong, how each app is, and what the death of each machine would cost. It asks no other
+//! `GET /shoal/v1/status[?zone=]`: what is wrong, how each app is, and what the death of each machine would cost. It asks no other
 //! machine.
 
 mod apps;
 mod losses;
+mod zone;
 
 use axum::{extract::State, response::Response};
 use shoal_api_types::{
@@ -18,17 +19,27 @@ use crate::{
         handle::{AgentHandle, Question},
         orders::ask,
     },
-    http::{body, error::ApiError},
+    http::{body, error::ApiError, query::Parameters},
     monitor::Subject,
 };
 
-pub(crate) async fn get(State(handle): State<AgentHandle>) -> Result<Response, ApiError> {
+pub(crate) async fn get(
+    State(handle): State<AgentHandle>,
+    parameters: Parameters,
+) -> Result<Response, ApiError> {
     let voters = serde_json::from_value(ask(&handle, |reply| Question::Voters { reply }).await?)?;
-    let (view, protection, now) = (
+    let (mut view, mut protection, now) = (
         handle.view.borrow().clone(),
         handle.protection(),
         wall_time::now().as_secs(),
     );
+    let (only, mut alarms) = (
+        parameters.non_empty("zone"),
+        handle.monitor.observations.borrow().alarms.clone(),
+    );
+    if let Some(name) = only {
+        zone::narrow(&handle, name, &mut view, &mut protection, &mut alarms).await?;
+    }
     let (apps, sites) = (apps::App::all(&view, &protection), sites::sites(&handle));
     let tenant = handle
         .person
@@ -36,7 +47,7 @@ pub(crate) async fn get(State(handle): State<AgentHandle>) -> Result<Response, A
         .filter(|person| person.namespace().is_some());
     let mut status = Status::default();
     status.warnings = crate::monitor::paths::warnings(&view);
-    for (subject, text) in handle.monitor.observations.borrow().alarms.clone() {
+    for (subject, text) in alarms {
         // A restore is over, so there is nothing to repair.
         let list = if matches!(subject, Subject::Restore(..)) {
             &mut status.warnings
@@ -69,11 +80,16 @@ pub(crate) async fn get(State(handle): State<AgentHandle>) -> Result<Response, A
                 .any(|node| !node.facts.notifies.is_empty())
     });
     status.apps = apps::describe(&view, &apps, &sites, now);
-    for node in view.nodes.values().filter(|node| !node.has_left) {
+    for node in view
+        .nodes
+        .values()
+        .filter(|node| !node.has_left && only.is_none_or(|zone| zone == node.spec.zone()))
+    {
         let mut machine = MachineStatus::default();
         let state = match (status_word(node), node.spec.availability) {
             ("ready", Availability::Drain) => "drained",
             ("ready", Availability::Pause) => "paused",
+            ("unknown", _) if handle.view.borrow().is_offline(node.id) => "offline",
             (word, _) => word,
         };
         (machine.name, machine.state) = (node.hostname.clone(), state.to_owned());

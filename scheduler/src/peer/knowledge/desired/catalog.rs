@@ -71,6 +71,11 @@ pub(crate) struct Catalog {
     admitters: Vec<NodeId>,
     per_zone: BTreeSet<ServiceId>,
     zone_data: ZoneData,
+    /// See [`zone::main`].
+    main_zone: String,
+    /// Whether all nodes have [`zone::FLEET_LEVEL`].
+    has_fleet_level: bool,
+    visited: Option<String>,
     /// Grows with each change.
     pub(crate) revision: u64,
     /// Grows when entries about nodes change.
@@ -224,6 +229,30 @@ impl Catalog {
             .map_or(zone::DEFAULT, |node| self.zone_of(node))
     }
 
+    pub(crate) fn is_head_office(&self, zone: &str) -> bool {
+        zone == self.main_zone || zone == self.centre()
+    }
+
+    /// Whether there are several zones, and all nodes know branches.
+    pub(crate) fn is_fleet(&self) -> bool {
+        self.zones.len() > 1 && self.has_fleet_level
+    }
+
+    /// The zone whose homes, copies and runs this catalog has.
+    pub(super) fn viewpoint(&self, me: &NodeId) -> &str {
+        self.visited.as_deref().unwrap_or_else(|| self.zone_of(me))
+    }
+
+    /// The catalog that the nodes of another zone have.
+    pub(crate) fn of_zone(&self, registry: &Registry, zone: &str) -> Self {
+        let mut theirs = Self {
+            visited: Some(zone.to_owned()),
+            ..self.clone()
+        };
+        theirs.refresh_zone_data(registry);
+        theirs
+    }
+
     /// The services that each zone runs for itself.
     pub(crate) fn per_zone(&self) -> &BTreeSet<ServiceId> {
         &self.per_zone
@@ -308,7 +337,14 @@ impl Catalog {
                 kind::NETWORK => self.refresh_network(registry, key),
                 kind::SECRET | kind::CONFIG => self.files.refresh(registry, key),
                 kind::UPDATE | kind::JOB => {
-                    let service = service_of_finding(key).and_then(|id| self.services.get(&id));
+                    let service =
+                        service_of_finding(key).and_then(|id| match zones::is_zoned(id) {
+                            true => self
+                                .services
+                                .values()
+                                .find(|one| one.record.data_id() == id),
+                            false => self.services.get(&id),
+                        });
                     if let Some(name) = service.map(|service| service.spec.name.clone()) {
                         self.refresh_service(registry, &Key::of(kind::SERVICE, name));
                         touched.services = true;
@@ -337,21 +373,26 @@ impl Catalog {
         let have_nodes_changed = self.nodes_revision != nodes_revision;
         touched.zones = ((have_nodes_changed && self.refresh_zones()) || self.per_zone != per_zone)
             && (used_zones || self.uses_zones());
-        let zone = self.zone_of(&registry.author().node);
+        let zone = self.viewpoint(&registry.author().node);
         if have_nodes_changed
             || changed
                 .iter()
                 .any(|key| zones::plain_key(key, zone).is_some())
         {
-            let data = ZoneData::read(registry, zone);
-            let keys = BTreeSet::from_iter(data.differences(&self.zone_data).cloned());
-            self.zone_data = data;
-            touched.services |= !keys.is_empty() && self.refresh(registry, &keys).services;
+            touched.services |= self.refresh_zone_data(registry);
         }
         touched
     }
 
-    /// Returns whether a zone has other nodes now.
+    /// Returns whether services depend on what has changed.
+    fn refresh_zone_data(&mut self, registry: &Registry) -> bool {
+        let data = ZoneData::read(registry, self.viewpoint(&registry.author().node));
+        let keys = BTreeSet::from_iter(data.differences(&self.zone_data).cloned());
+        self.zone_data = data;
+        !keys.is_empty() && self.refresh(registry, &keys).services
+    }
+
+    /// Returns whether a zone has other nodes now, or the nodes have gained or lost the level for branches.
     fn refresh_zones(&mut self) -> bool {
         let (mut zones, mut admitted) = (
             BTreeMap::<&str, Vec<NodeId>>::new(),
@@ -374,7 +415,11 @@ impl Catalog {
                 .map(|(name, nodes)| (name.to_owned(), nodes))
                 .collect(),
         );
-        std::mem::replace(&mut self.zones, zones) != self.zones
+        let (was_fleet, nodes) = (self.is_fleet(), || self.nodes.values());
+        self.main_zone =
+            zone::main(nodes().map(|node| (node.admitted_at, node.spec.zone()))).to_owned();
+        self.has_fleet_level = !nodes().any(|node| node.facts.lacks_level(zone::FLEET_LEVEL));
+        std::mem::replace(&mut self.zones, zones) != self.zones || was_fleet != self.is_fleet()
     }
 
     fn refresh_service(&mut self, registry: &Registry, key: &Key) {
@@ -388,7 +433,7 @@ impl Catalog {
         match entry
             .winner()
             .as_deref()
-            .map(|winner| read_service(registry, entry, winner))
+            .map(|winner| read_service(registry, &self.zone_data, entry, winner))
         {
             Some(Ok(Some(service))) => {
                 self.ids.insert(key.name.clone(), service.record.id);
@@ -451,8 +496,10 @@ impl Catalog {
         let read = Node {
             admitted_at,
             admitted_by: signed.write.author.node,
-            spec: spec
-                .unwrap_or_else(|| zones::first_spec(&admission, signed.write.payload.as_deref())),
+            spec: spec.unwrap_or_else(|| {
+                crate::registry::JoinTerms::of(&admission, signed.write.payload.as_deref())
+                    .first_spec()
+            }),
             facts: facts.unwrap_or_default(),
             version,
             updated_at,

@@ -90,6 +90,16 @@ impl Files {
         found.filter(|file| file.kind == kind && is_inside(file))
     }
 
+    /// If a file is the value of one zone: the file to which services refer in its place, and that zone.
+    pub(crate) fn placeholder_of<'a>(&'a self, file: &'a File) -> Option<(&'a File, &'a str)> {
+        let (name, zone) = file.record.spec.name.rsplit_once('.')?;
+        Some((
+            self.named(file.kind, name)
+                .filter(|one| one.record.spec.is_per_zone())?,
+            zone,
+        ))
+    }
+
     /// The entries about a file, each with all files in it.
     pub(crate) fn entries_of(&self, id: FileId) -> impl Iterator<Item = (&Key, &Vec<File>)> {
         let keys = self.keys.get(&id).into_iter().flatten();

@@ -11,12 +11,19 @@ use crate::{
     task::Slot,
 };
 
+impl ZoneData {
+    /// The home that is recorded under a slot.
+    pub(crate) fn home(&self, slot: SlotKey) -> Option<VolumeHome> {
+        let homes = self
+            .payloads(|key| key.kind == kind::VOLUME_HOME && slot_of_name(&key.name) == Some(slot));
+        homes.into_iter().max_by_key(VolumeHome::generation)
+    }
+}
+
 /// The home that is recorded under a slot.
 pub(super) fn read_home(registry: &Registry, zone: &ZoneData, slot: SlotKey) -> Option<VolumeHome> {
     if is_zoned(slot.0) {
-        let homes = zone
-            .payloads(|key| key.kind == kind::VOLUME_HOME && slot_of_name(&key.name) == Some(slot));
-        return homes.into_iter().max_by_key(VolumeHome::generation);
+        return zone.home(slot);
     }
     let own = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
     let entries = registry.of_kind("system", kind::VOLUME_HOME);

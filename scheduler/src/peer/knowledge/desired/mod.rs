@@ -14,6 +14,7 @@ mod heard;
 mod homes;
 pub(in crate::peer) mod quotas;
 pub(in crate::peer) mod returning;
+pub(in crate::peer) mod runs;
 pub(in crate::peer) mod service;
 mod subnets;
 pub(in crate::peer) mod zones;
@@ -21,6 +22,7 @@ pub(in crate::peer) mod zones;
 use serde::{Serialize, de::DeserializeOwned};
 use shoal_membership::NodeId;
 use shoal_membership::ServiceId;
+use std::{collections::BTreeSet, time::Duration};
 
 use crate::{
     payload::rewritten,
@@ -45,6 +47,10 @@ pub(crate) struct Desired {
     pub(crate) returning: Option<SetAside>,
     /// Whether this node was removed from the cluster.
     pub(crate) was_removed: bool,
+    /// See `knowledge/branches.rs`.
+    pub(crate) branches: BTreeSet<String>,
+    /// When this node has changed its zone, as long as it may lack the entries of the new one (monotonic).
+    pub(crate) entered_zone_at: Option<Duration>,
 }
 
 impl Desired {
@@ -58,6 +64,8 @@ impl Desired {
             has_generation: false,
             returning: None,
             was_removed: false,
+            branches: BTreeSet::new(),
+            entered_zone_at: None,
         }
     }
 
@@ -85,9 +93,9 @@ impl Desired {
         name.unwrap_or_else(|| node.to_string())
     }
 
-    /// The zone of this node.
+    /// The zone of this node, or the one that it visits: see `orders/visit.rs`.
     pub(crate) fn zone(&self) -> &str {
-        self.catalog.zone_of(&self.me())
+        self.catalog.viewpoint(&self.me())
     }
 
     /// Whether a node is in another zone.

@@ -16,9 +16,10 @@ impl Desired {
 
     /// Whether a member has exactly the same registry as this node.
     pub(crate) fn agrees_with_a_member(&self) -> bool {
-        let (root, roster) = (self.registry.digests().root(), self.catalog.roster());
-        let mut heard = roster.keys().filter_map(|node| self.heard.get(node));
-        heard.any(|heard| heard.desired == root)
+        self.catalog
+            .roster()
+            .keys()
+            .any(|node| self.agrees_with(node))
     }
 
     /// The writes that this node has set aside during its return, without those that the registry holds again.

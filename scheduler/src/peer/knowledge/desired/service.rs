@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 
-use super::zones::{is_zoned, zoned};
+use super::zones::{ZoneData, is_zoned, zoned};
 use crate::{
     job::Job,
     payload::{ConflictingChange, JobRecord, ServiceRecord, UpdateFinding},
@@ -27,6 +27,8 @@ pub(crate) struct Service {
     pub(crate) template: u64,
     pub(crate) previous: Option<Previous>,
     pub(crate) version: u64,
+    /// The first version with the present spec. Later ones differ only in the progress of its update.
+    pub(crate) spec_version: u64,
     pub(crate) updated_at: Duration,
     pub(crate) conflicts: Vec<Conflict>,
     /// Identifies the last write of the service. For a job, the last write that requested new runs. The reports of
@@ -65,6 +67,7 @@ impl Service {
         }
         self.job.is_some()
             && runs(spec) == runs(&self.spec)
+            && spec.is_per_zone() == self.spec.is_per_zone()
             && spec.template_hash() == self.spec.template_hash()
     }
 
@@ -130,6 +133,7 @@ fn findings(registry: &Registry, service: ServiceId, update: u64) -> Vec<(Findin
 /// Decodes a service. `None`: it was removed.
 pub(super) fn read_service(
     registry: &Registry,
+    zone: &ZoneData,
     entry: &Entry,
     winner: &Signed,
 ) -> Result<Option<Service>, String> {
@@ -166,7 +170,7 @@ pub(super) fn read_service(
     let runs = spec
         .mode
         .is_job()
-        .then(|| read_runs(registry, record.id, update, &spec));
+        .then(|| read_runs(super::runs::read(registry, zone, &record, update), &spec));
     let (finished, failed, failed_at) = runs.unwrap_or_default();
     let counted = if schedule.is_some() {
         (&[][..], 0)
@@ -215,6 +219,7 @@ pub(super) fn read_service(
         spec: Arc::new(spec),
         spec_json: record.spec.get().into(),
         version: version.saturating_add(found.len() as u64),
+        spec_version: version,
         updated_at: winner.write.stamp.as_wall(),
         conflicts: conflicts.collect(),
         update,
@@ -223,12 +228,13 @@ pub(super) fn read_service(
     };
     // If a user requests a rollback, the record already has the right spec. After an automatic rollback, the
     // previous spec counts. Later findings about the rollback may arrive before the first one, so each of them counts.
-    let is_back = kind == Some(UpdateKind::Update)
-        && found
-            .iter()
-            .any(|(finding, _)| *finding >= Finding::RolledBack);
-    if let Some((spec, spec_json)) = previous.filter(|_| is_back) {
+    let first_back = found
+        .iter()
+        .position(|(finding, _)| *finding >= Finding::RolledBack)
+        .filter(|_| kind == Some(UpdateKind::Update));
+    if let Some(((spec, spec_json), earlier)) = previous.zip(first_back) {
         service.return_to(spec, spec_json);
+        service.spec_version = version.saturating_add(earlier as u64 + 1);
     }
     Ok(Some(service))
 }
@@ -255,11 +261,6 @@ fn earlier_runs(record: &ServiceRecord, siblings: &[Arc<Signed>]) -> Option<u64>
     siblings.iter().all(names_them).then_some(runs.update)
 }
 
-/// The key of the entry in which a node records its finished runs of a job.
-pub(crate) fn job_key(service: ServiceId, update: u64, node: NodeId) -> Key {
-    Key::system(kind::JOB, format!("{service}.{update:016x}.{node}"))
-}
-
 /// The progress of a job, from what [`read_runs`] has found.
 fn job_of(spec: &ServiceSpec, (finished, failed): (&[(Slot, u64)], u64)) -> Job {
     let mut job = Job {
@@ -278,25 +279,11 @@ fn job_of(spec: &ServiceSpec, (finished, failed): (&[(Slot, u64)], u64)) -> Job 
 
 /// What all nodes have recorded about the runs of a job: the numbers for each slot, how many runs have failed, and when.
 fn read_runs(
-    registry: &Registry,
-    service: ServiceId,
-    update: u64,
+    records: Vec<(NodeId, JobRecord)>,
     spec: &ServiceSpec,
 ) -> (Vec<(Slot, u64)>, u64, Vec<u64>) {
     let (mut finished, mut failed, mut failed_at) = (Vec::new(), 0_u64, Vec::new());
-    let prefix = format!("{service}.{update:016x}.");
-    for (key, _, signed) in registry.of_kind("system", kind::JOB) {
-        let Some(node) = key
-            .name
-            .strip_prefix(&prefix)
-            .and_then(|id| id.parse().ok())
-        else {
-            continue;
-        };
-        let payload = signed.write.payload.as_deref().unwrap_or_default();
-        let Ok(record) = serde_json::from_slice::<JobRecord>(payload) else {
-            continue;
-        };
+    for (node, record) in records {
         failed = failed.saturating_add(record.failed);
         failed_at.extend(Some(record.failed_at).filter(|time| *time > 0));
         for (number, behind) in record.behind {

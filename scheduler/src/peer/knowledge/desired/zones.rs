@@ -1,21 +1,16 @@
 //! The zones of nodes, and the entries about the data that each zone keeps for itself.
 //!
-//! A service that runs in each zone has the same slots in all of them, and a node knows only the homes and copies of its own
+//! A service that runs in each zone has the same slots in all of them, and a node decides only by the homes, copies and runs of its own
 //! zone. Workers write these, too. Whether a write is allowed must not depend on other entries, so each node writes
 //! under its own name, and readers ignore workers of other zones.
 
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
-use shoal_membership::{NodeId, ServiceId};
+use shoal_membership::ServiceId;
 
-use crate::{
-    registry::{Admission, Key, Registry, Stamp, kind},
-    spec::{NodeSpec, zone},
-};
+use crate::registry::{Key, Registry, Stamp, kind};
 
-/// The key with the zone in the JSON of a token and of an admission.
-const ZONE_KEY: &str = "Zone";
 /// The lower half of the ids of data and leases that belong to a zone.
 const MARK: u128 = 0x7a6f_6e65_7a6f_6e65;
 const MARK_MASK: u128 = u64::MAX as u128;
@@ -30,71 +25,44 @@ pub(crate) const fn is_zoned(id: ServiceId) -> bool {
     id.0 & MARK_MASK == MARK
 }
 
-/// The zone in the payload of a token or an admission.
-pub(crate) fn zone_in(payload: &[u8]) -> Option<String> {
-    zone::parse(serde_json::from_slice::<serde_json::Value>(payload).ok()?[ZONE_KEY].as_str()?).ok()
-}
-
-/// Adds a zone to the payload of a token or an admission.
-pub(crate) fn with_zone(payload: &[u8], zone: &str) -> Option<Vec<u8>> {
-    let mut object: serde_json::Map<_, _> = serde_json::from_slice(payload).ok()?;
-    object.insert(ZONE_KEY.to_owned(), zone.into());
-    serde_json::to_vec(&object).ok()
-}
-
-/// The spec of a node until it has an entry. It has the zone of the node's token.
-pub(super) fn first_spec(admission: &Admission, payload: Option<&[u8]>) -> NodeSpec {
-    // In a locked cluster, only what an admin has signed counts.
-    let zone = match admission.token() {
-        Some(token) => token.payload.as_deref().and_then(zone_in),
-        None => payload.and_then(zone_in),
-    };
-    NodeSpec {
-        labels: zone
-            .map(|zone| (zone::LABEL.to_owned(), zone))
-            .into_iter()
-            .collect(),
-        ..NodeSpec::default()
-    }
-}
-
-/// The zone of a present or former member.
-pub(super) fn zone_of(registry: &Registry, node: NodeId) -> String {
-    let first = || {
-        registry
-            .read_as::<Admission>(&Key::system(kind::MEMBER, node.to_string()))
-            .map(|(admission, signed)| first_spec(&admission, signed.write.payload.as_deref()))
-    };
-    let spec = registry
-        .read_as::<NodeSpec>(&Key::of(kind::NODE, node.to_string()))
-        .map(|(spec, _)| spec);
-    spec.or_else(first).unwrap_or_default().zone().to_owned()
-}
-
 /// The write that stands for a write about the data of this node's zone. Other writes stay as they are.
 pub(crate) fn translated(
-    registry: &Registry,
+    desired: &super::Desired,
     (key, payload): (Key, Option<Vec<u8>>),
 ) -> (Key, Option<Vec<u8>>) {
     if !is_of_zone(&key) {
         return (key, payload);
     }
-    let me = registry.author().node;
-    let name = format!("{}.{}.{}.{me}", zone_of(registry, me), key.kind, key.name);
     (
-        Key::system(kind::ZONE_DATA, name),
+        own_key(desired, &key),
         Some(payload.unwrap_or_else(|| REMOVED.to_vec())),
     )
 }
 
+/// The key under which this node writes an entry for its zone.
+pub(crate) fn own_key(desired: &super::Desired, key: &Key) -> Key {
+    Key::system(
+        kind::ZONE_DATA,
+        format!(
+            "{}.{}.{}.{}",
+            desired.zone(),
+            key.kind,
+            key.name,
+            desired.me()
+        ),
+    )
+}
+
 pub(crate) fn is_of_zone(key: &Key) -> bool {
-    matches!(key.kind.as_str(), kind::VOLUME_HOME | kind::VOLUME_COPY)
-        && key
-            .name
-            .split('.')
-            .next()
-            .and_then(|id| id.parse().ok())
-            .is_some_and(is_zoned)
+    matches!(
+        key.kind.as_str(),
+        kind::VOLUME_HOME | kind::VOLUME_COPY | kind::JOB
+    ) && key
+        .name
+        .split('.')
+        .next()
+        .and_then(|id| id.parse().ok())
+        .is_some_and(is_zoned)
 }
 
 /// The homes and copies of one zone, under the keys of other services. Each has its writes in the order of time.
@@ -104,11 +72,8 @@ pub(crate) struct ZoneData(BTreeMap<Key, Vec<(Stamp, Vec<u8>)>>);
 impl ZoneData {
     pub(crate) fn read(registry: &Registry, zone: &str) -> Self {
         let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (key, _, signed) in registry.of_kind("system", kind::ZONE_DATA) {
-            let author = signed.write.author.node;
-            let is_believed =
-                || !registry.trust().is_demoted(&author) || zone_of(registry, author) == zone;
-            if let Some(key) = plain_key(key, zone).filter(|_| is_believed()) {
+        for (key, signed) in registry.believed_of_zone(zone) {
+            if let Some(key) = plain_key(key, zone) {
                 all.entry(key).or_default().extend(
                     signed
                         .write

@@ -32,6 +32,8 @@ pub(crate) struct Uplinks {
     pub(crate) majority_since: Option<Duration>,
     /// Zones whose living nodes don't all reach each other.
     pub(crate) split: BTreeSet<String>,
+    /// What this node tells the branches about updates.
+    pub(crate) turns: Vec<crate::observed::Turn>,
     /// The bytes that the driver has exchanged with other zones.
     pub(crate) bytes: u64,
 }

@@ -42,7 +42,7 @@ impl Reports {
         self.tasks.iter().chain(&self.foreign)
     }
 
-    fn sort_by_zone(&mut self, desired: &Desired, node: &NodeId) {
+    pub(crate) fn sort_by_zone(&mut self, desired: &Desired, node: &NodeId) {
         let is_distant = desired.is_distant(node);
         if !is_distant && self.foreign.is_empty() {
             return;
@@ -88,17 +88,14 @@ impl Knowledge {
             return false;
         }
         match record.topic {
-            Topic::TASKS => {
-                match kept.content() {
-                    Content::Tasks(tasks) => self.tasks_reported(record, tasks),
-                    Content::UnreadableTasks(error) => {
-                        tracing::warn!(node = %record.node, %error, "ignoring a report of tasks that can't be read");
-                    }
-                    _ => {}
+            Topic::TASKS | Topic::ZONE_TASKS => {
+                if let Content::UnreadableTasks(error) = kept.content() {
+                    tracing::warn!(node = %record.node, %error, "ignoring a report of tasks that can't be read");
                 }
+                self.read_tasks_of(&record.node);
                 self.revisions.tasks_changed_on(&self.desired, &record.node);
             }
-            Topic::REFUSALS | Topic::STATUS => self.revisions.nodes += 1,
+            Topic::REFUSALS | Topic::ZONE_REFUSALS | Topic::STATUS => self.revisions.nodes += 1,
             Topic::CONFIRMED => {
                 self.tasks.running_now.has_memory |= record.node == self.me();
                 self.confirmations_changed(record.node);
@@ -107,6 +104,16 @@ impl Knowledge {
         }
         self.revisions.records += 1;
         true
+    }
+
+    fn read_tasks_of(&mut self, node: &NodeId) {
+        if let Some(kept) = self
+            .record_of(node, [Topic::TASKS, Topic::ZONE_TASKS])
+            .cloned()
+            && let Content::Tasks(tasks) = kept.content()
+        {
+            self.tasks_reported(kept.record(), tasks);
+        }
     }
 
     /// Stores the tasks that a node reports.
@@ -231,12 +238,20 @@ impl Knowledge {
         );
     }
 
-    /// Sorts the tasks of all nodes again, after a node or a service has changed its zones.
+    /// Sorts the tasks of all nodes again, after a node or a service has changed its zones, or this node follows other ones.
     pub(crate) fn sort_reports_by_zone(&mut self) {
-        for (node, mut reports) in self.tasks.reports.clone() {
-            reports.sort_by_zone(&self.desired, &node);
-            self.tasks.set_reports(node, reports);
+        let me = self.me();
+        for node in self
+            .desired
+            .catalog
+            .roster()
+            .clone()
+            .keys()
+            .filter(|node| **node != me)
+        {
+            self.read_tasks_of(node);
         }
+        self.revisions.records += 1;
         self.all_running_slots_changed();
     }
 

@@ -25,13 +25,24 @@ use crate::{
 };
 
 /// The key of the order for a slot. `recorded`: the slot under which its home is recorded.
-pub(in crate::peer) fn order_key(recorded: &SlotKey) -> Key {
-    Key::of(kind::VOLUME_MOVE, name_of_slot(recorded))
+pub(in crate::peer) fn order_key(desired: &Desired, recorded: &SlotKey) -> Key {
+    let common = Key::of(kind::VOLUME_MOVE, name_of_slot(recorded));
+    // Older versions have one key for all zones.
+    match is_zoned(recorded.0)
+        && desired.catalog.is_fleet()
+        && desired.registry.read(&common).is_none()
+    {
+        true => Key::of(
+            kind::VOLUME_MOVE,
+            format!("{}.{}", common.name, desired.zone()),
+        ),
+        false => common,
+    }
 }
 
 /// The order to move a slot, unless the data has left its node since.
 pub(in crate::peer) fn order_of(desired: &Desired, slot: &SlotKey) -> Option<VolumeMove> {
-    let key = order_key(&desired.catalog.data_slot(slot));
+    let key = order_key(desired, &desired.catalog.data_slot(slot));
     let (order, _) = desired.registry.read_as::<VolumeMove>(&key)?;
     (order.from == desired.catalog.home(slot)?.node).then_some(order)
 }
@@ -41,7 +52,7 @@ fn without_orders<'a>(
     desired: &Desired,
     homes: impl IntoIterator<Item = &'a SlotKey>,
 ) -> Vec<(Key, Option<Vec<u8>>)> {
-    let keys = homes.into_iter().map(order_key);
+    let keys = homes.into_iter().map(|slot| order_key(desired, slot));
     let held = keys.filter(|key| desired.registry.read_as::<VolumeMove>(key).is_some());
     held.map(|key| (key, None)).collect()
 }
@@ -79,7 +90,7 @@ pub(in crate::peer::orders) fn draft_move(
         to: to.to_string(),
         rate_max,
     };
-    let key = order_key(&desired.catalog.data_slot(&slot));
+    let key = order_key(desired, &desired.catalog.data_slot(&slot));
     writes.retain(|(other, _)| *other != key);
     writes.push((key, json(&order)));
     Ok(Draft {
@@ -166,7 +177,7 @@ pub(in crate::peer::orders) fn handover(
             Key::system(kind::VOLUME_HOME, name_of_slot(slot)),
             json(&home),
         ));
-        // A worker may not remove an order. A manager of its zone does that.
+        // A worker may not remove an order. A manager does that.
         if desired.may_endorse() {
             writes.extend(without_orders(desired, [slot]));
         }

@@ -1,0 +1,137 @@
+//! Which scheduled backups are deleted.
+
+use std::collections::BTreeMap;
+
+use shoal_scheduler::view::ClusterView;
+
+use super::{MACHINE_TAG, PARTLY_TAG, TAG, zones_of};
+use crate::snapshots::restic::Listed;
+
+/// The snapshots of the backups with this tag that can go. These stay: the last `keep` ones, the last `keep` complete ones, the
+/// same for each zone, and the last one of each removed machine. So does the one with the id `newest`, because clocks may be wrong.
+pub(super) fn outdated(
+    listed: &[Listed],
+    view: &ClusterView,
+    tag: &str,
+    keep: usize,
+    newest: &str,
+) -> Vec<String> {
+    let has = |one: &Listed, tag: &str| one.tags.iter().any(|it| it == tag);
+    let backups = listed.iter().filter(|one| has(one, TAG) && has(one, tag));
+    let last_ones = last_of_removed(backups.clone(), view);
+    // For the whole cluster (`None`) and each zone: how many newer backups have any of its data, and how many have all.
+    let mut counts = BTreeMap::<Option<&str>, (usize, usize)>::new();
+    let old = backups.rev().filter(|one| {
+        let partly = one
+            .tags
+            .iter()
+            .filter_map(|tag| tag.strip_prefix(PARTLY_TAG));
+        let scopes = zones_of(one)
+            .map(|zone| (Some(zone), true))
+            .chain(partly.map(|zone| (Some(zone), false)))
+            .chain([(None, has(one, "complete=true"))]);
+        let mut is_kept =
+            one.short_id == newest || last_ones.iter().any(|(_, id)| *id == one.short_id);
+        for (scope, is_whole) in scopes {
+            let (all, whole) = counts.entry(scope).or_default();
+            is_kept |= (if is_whole { *whole } else { *all }) < keep.max(1);
+            (*all, *whole) = (*all + 1, *whole + usize::from(is_whole));
+        }
+        !is_kept
+    });
+    let old: Vec<&str> = old.filter_map(|one| one.tag("backup")).collect();
+    let snapshots = listed.iter().filter(|one| {
+        one.tag("backup")
+            .is_some_and(|backup| old.contains(&backup))
+    });
+    snapshots.map(|one| one.short_id.clone()).collect()
+}
+
+/// For each removed machine of a fleet, its zone and the id of the last backup with its data. Later backups may have an empty
+/// volume in place of that data. The oldest comes first, also in `listed`.
+pub(super) fn last_of_removed<'a>(
+    listed: impl DoubleEndedIterator<Item = &'a Listed>,
+    view: &ClusterView,
+) -> Vec<(&'a str, &'a str)> {
+    let (mut seen, mut all) = (std::collections::BTreeSet::new(), Vec::new());
+    for backup in listed
+        .rev()
+        .filter(|one| one.tags.iter().any(|tag| tag == TAG))
+    {
+        let machines = backup
+            .tags
+            .iter()
+            .filter_map(|tag| tag.strip_prefix(MACHINE_TAG)?.split_once('/'));
+        for (zone, node) in machines {
+            let is_member = node
+                .parse()
+                .ok()
+                .and_then(|id| view.nodes.get(&id))
+                .is_some_and(|one| !one.has_left);
+            if !is_member && seen.insert(node) {
+                all.push((zone, backup.short_id.as_str()));
+            }
+        }
+    }
+    all.reverse();
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_samples as samples;
+
+    use super::*;
+
+    fn listed<const N: usize>(all: [(&str, &str); N]) -> [Listed; N] {
+        all.map(|(id, tags)| Listed {
+            short_id: id.to_owned(),
+            tags: tags.split(',').map(str::to_owned).collect(),
+            ..Listed::default()
+        })
+    }
+
+    #[test]
+    fn only_scheduled_backups_before_the_last_complete_ones_are_deleted() {
+        let listed = listed([
+            ("by hand", "shoal-backup,backup=0,complete=true"),
+            (
+                "last of a",
+                "shoal-backup,own,backup=a,complete=true,zone=a",
+            ),
+            (
+                "last of b",
+                "shoal-backup,own,backup=b,complete=false,partly=b",
+            ),
+            ("volume", "backup=1"),
+            ("old", "shoal-backup,own,backup=1,complete=true"),
+            ("kept", "shoal-backup,own,backup=2,complete=true"),
+            ("incomplete", "shoal-backup,own,backup=3,complete=false"),
+            ("new", "shoal-backup,own,backup=4,complete=true"),
+        ]);
+        assert_eq!(
+            outdated(&listed, &samples::view("n", &[]), "own", 2, "new"),
+            ["volume", "old"]
+        );
+    }
+
+    #[test]
+    fn the_last_backup_of_a_removed_box_outlasts_those_of_its_successor() {
+        let (mut view, [burnt, new]) = (samples::view("n", &[]), [1, 2].map(samples::node));
+        let tags =
+            [(1, burnt.id), (2, burnt.id), (3, new.id), (4, new.id)].map(|(number, node)| {
+                format!("shoal-backup,own,backup={number},complete=true,zone=a,machine=a/{node}")
+            });
+        let listed = listed([
+            ("1", &tags[0]),
+            ("2", &tags[1]),
+            ("3", &tags[2]),
+            ("4", &tags[3]),
+        ]);
+        view.nodes.insert(new.id, new);
+        assert_eq!(outdated(&listed, &view, "own", 1, "4"), ["1", "3"]);
+        assert_eq!(last_of_removed(listed.iter(), &view), [("a", "2")]);
+        view.nodes.insert(burnt.id, burnt);
+        assert_eq!(outdated(&listed, &view, "own", 1, "4"), ["1", "2", "3"]);
+    }
+}

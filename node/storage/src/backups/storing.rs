@@ -1,0 +1,195 @@
+//! Gets the snapshots of all parts into a backup: several zones at a time, and again after an outage of an uplink.
+
+use std::collections::BTreeMap;
+
+use futures_util::{StreamExt, stream};
+use shoal_api_types::contents::Part;
+use shoal_membership::NodeId;
+use shoal_scheduler::{view::ClusterView, volume::CopyFailure};
+
+use super::{ZONE_TAG, staging, volumes};
+use crate::{care::Care, snapshots::restic::Restic};
+
+/// Each needs a restic on this machine.
+const ZONES_AT_ONCE: usize = 3;
+/// Each attempt at a snapshot may pause the app.
+const SNAPSHOTS_MAX: usize = 3;
+
+/// A part on its way.
+pub(super) struct Transfer {
+    pub(super) part: (NodeId, Part, Care),
+    tags: String,
+    is_staged: bool,
+    /// How often its machine was within reach, and has made no snapshot.
+    failures: usize,
+    /// The id of the snapshot that its machine has made.
+    made: Option<String>,
+    /// The id of its snapshot in the backup.
+    pub(super) stored: Result<String, CopyFailure>,
+}
+
+impl Transfer {
+    fn is_interrupted(&self) -> bool {
+        self.is_staged
+            && self.failures < SNAPSHOTS_MAX
+            && self
+                .stored
+                .as_ref()
+                .is_err_and(|failure| failure.is_interruption)
+    }
+}
+
+/// `tag`: that of the backup. `rate`: the limit for each zone, in bytes per second.
+pub(super) async fn all(
+    restic: Restic<'_>,
+    view: &ClusterView,
+    parts: Vec<(NodeId, Part, Care)>,
+    tag: &str,
+    rate: Option<u64>,
+) -> Vec<Transfer> {
+    let (mut zones, mut number) = (BTreeMap::<&str, Vec<Vec<Transfer>>>::new(), 0);
+    for app in volumes::by_app(view, parts) {
+        let zone = zones.entry(view.zone_of(app[0].0)).or_default();
+        zone.push(Vec::from_iter(app.into_iter().map(|part| {
+            number += 1;
+            Transfer {
+                tags: format!("{tag},part={number},{ZONE_TAG}{}", view.zone_of(part.0)),
+                is_staged: staging::is_needed(view, part.0),
+                made: None,
+                failures: 0,
+                stored: Ok(String::new()),
+                part,
+            }
+        })));
+    }
+    for round in 0..staging::ROUNDS_MAX {
+        let work = Vec::from_iter(
+            zones
+                .values_mut()
+                .map(|apps| store_zone(restic, apps, round == 0, rate)),
+        );
+        stream::iter(work)
+            .buffer_unordered(ZONES_AT_ONCE)
+            .count()
+            .await;
+        // Nobody waits for a machine that was gone before the backup began.
+        let waiting = zones
+            .values()
+            .flatten()
+            .flatten()
+            .filter(|one| one.is_interrupted() && staging::is_ready(view, one.part.0));
+        let nodes = Vec::from_iter(waiting.map(|one| one.part.0));
+        if nodes.is_empty() {
+            break;
+        }
+        staging::keep_progress(restic).await;
+        if !staging::any_returns(restic.0, &nodes).await {
+            break;
+        }
+    }
+    let mut all = Vec::from_iter(zones.into_values().flatten().flatten());
+    find_copies(restic, &mut all).await;
+    all
+}
+
+async fn store_zone(
+    restic: Restic<'_>,
+    apps: &mut [Vec<Transfer>],
+    is_first: bool,
+    rate: Option<u64>,
+) {
+    for app in apps
+        .iter_mut()
+        .filter(|app| is_first || app.iter().any(Transfer::is_interrupted))
+    {
+        // The parts of an app must be from one moment, so all are made again.
+        let lacks_snapshot = |one: &Transfer| {
+            one.made.is_none()
+                && one.is_interrupted()
+                && staging::is_ready(&restic.0.view.borrow(), one.part.0)
+        };
+        if is_first || app.iter().any(lacks_snapshot) {
+            make(restic, app).await;
+        }
+        for one in app.iter_mut().filter(|one| one.is_interrupted()) {
+            if let Some(id) = &one.made {
+                let from = staging::on(one.part.0, &one.part.1.names());
+                one.stored = staging::pull(restic, &from, (id, &one.tags), rate)
+                    .await
+                    .map(|()| id.clone());
+            }
+        }
+    }
+}
+
+/// Lets the machines of an app make their snapshots.
+async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
+    let repositories = Vec::from_iter(app.iter().map(|one| match one.is_staged {
+        true => staging::on(one.part.0, &one.part.1.names()),
+        false => repository.clone(),
+    }));
+    let making = shared
+        .meetings
+        .hold(shared.me().to_string(), app.len(), |index, seat| {
+            volumes::back_up(
+                shared,
+                &repositories[index],
+                &app[index].part,
+                app[index].tags.clone(),
+                seat,
+            )
+        });
+    for (made, one) in making.await.into_iter().zip(app) {
+        one.made = made.clone().ok();
+        one.failures = match made {
+            Ok(_) => 0,
+            Err(_) => {
+                one.failures + usize::from(staging::is_ready(&shared.view.borrow(), one.part.0))
+            }
+        };
+        one.stored = match made {
+            Ok(_) if one.is_staged => Err(CopyFailure::interruption(
+                "its snapshot has not arrived".to_owned(),
+            )),
+            other => other,
+        };
+    }
+}
+
+/// A copied snapshot has another id than its original.
+async fn find_copies(restic: Restic<'_>, all: &mut [Transfer]) {
+    let mut copied = Vec::from_iter(
+        all.iter_mut()
+            .filter(|one| one.is_staged && one.stored.is_ok()),
+    );
+    if copied.is_empty() {
+        return;
+    }
+    let listed = restic.list().await;
+    for one in &mut copied {
+        one.stored = listed.as_ref().map_err(Clone::clone).and_then(|listed| {
+            let copy = listed
+                .iter()
+                .rfind(|copy| copy.tags.iter().eq(one.tags.split(',')));
+            copy.map(|copy| copy.short_id.clone())
+                .ok_or_else(|| CopyFailure::lasting("its snapshot has not arrived".to_owned()))
+        });
+    }
+    copied.retain(|one| one.stored.is_ok());
+    if staging::check_copies(
+        restic,
+        &Vec::from_iter(copied.iter().flat_map(|one| one.stored.clone())),
+    )
+    .await
+    .is_ok()
+    {
+        return;
+    }
+    for one in copied {
+        let id = Vec::from_iter(one.stored.clone());
+        if let Err(failure) = staging::check_copies(restic, &id).await {
+            // If it stayed, checks of the whole repository would fail.
+            one.stored = restic.forget(&id).await.and(Err(failure));
+        }
+    }
+}
