@@ -37,6 +37,10 @@ exemptions! {
     NoMajority = "no-majority",
     /// After a long outage, a node has not yet dialled the node with the other task.
     NotFoundYet = "not-found-yet",
+    /// Two nodes follow different updates, and have not yet noticed that their link is cut.
+    CutUnnoticed = "cut-unnoticed",
+    /// Two nodes that are out of each other's reach create the first data of a slot at about the same time.
+    FirstDataApart = "first-data-apart",
     /// A paused node keeps a task.
     Paused = "kept-by-paused-node",
     /// An update waits for a slot that no node can run.
@@ -51,10 +55,8 @@ exemptions! {
     DataStranded = "data-stranded",
     /// The machine with the newest data was out of reach, or has lost it.
     HomeGone = "home-gone",
-    /// A disk has lost the entry that says where the data is.
+    /// The old or the new writer has lost entries since the data came to the old one.
     HomeForgotten = "home-forgotten",
-    /// A whole zone is silent. That raises no alarm.
-    SilentZone = "silent-zone",
     /// On a LAN, some machines hear only a part of those that their neighbours hear.
     UnevenLan = "uneven-lan",
     /// A machine that hears at most half of its zone first doubts its own network card, and takes the address later.

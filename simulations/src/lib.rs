@@ -52,6 +52,7 @@ mod task;
 #[cfg(feature = "experiments")]
 pub mod traces;
 mod world;
+mod zone_secret;
 
 pub use clock::{Clock, DRIFT_PPM_MAX};
 pub use disk::Disk;

@@ -64,6 +64,8 @@ pub struct Machine {
     pub power_cuts: u64,
     /// The labels with which the agent starts.
     pub labels: BTreeMap<String, String>,
+    /// Whether it joins with a token for workers of its zone.
+    pub joins_as_worker: bool,
     /// The properties with which the agent starts. If this is `None`, it has 4 cores and 8 GiB.
     pub(crate) facts: Option<Box<NodeFacts>>,
     /// After how long the agent evicts a silent member. If this is `None`, the time in [`Protocol::timing`] counts.
@@ -153,6 +155,7 @@ impl Machine {
             life: 0,
             reboots: 0,
             power_cuts: 0,
+            joins_as_worker: false,
             labels: BTreeMap::new(),
             facts: None,
             forget_after: None,
@@ -188,6 +191,7 @@ impl Machine {
             life: self.life,
             power_cuts: self.power_cuts,
             is_behind_nat: self.is_behind_nat,
+            joins_as_worker: self.joins_as_worker,
             labels: self.labels.clone(),
             is_member: self.is_member,
             is_condemned: self.is_condemned,

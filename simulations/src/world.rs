@@ -4,7 +4,7 @@ mod effects;
 mod fences;
 pub(crate) mod hacked;
 mod joining;
-mod observing;
+pub(crate) mod observing;
 mod orders;
 pub(crate) mod plans;
 mod power;

@@ -6,7 +6,7 @@ use plotters::{
 };
 
 use super::{
-    canvas::{Area, Drawn, FINE, letters, short},
+    canvas::{Area, Drawn, FINE, letters},
     curves::{BARS_MAX, dashes},
     figure::{CURVES_MAX, Chart, Look},
     marks::{self, Mark},
@@ -18,32 +18,62 @@ const FROM_TOP: i32 = 20;
 const LINE: i32 = 20;
 const SAMPLE: i32 = 24;
 const TEXT: u32 = 12;
-/// The maximum number of characters in a name. Longer names are cut off.
-const LETTERS_MAX: usize = 24;
+/// The characters in a line, and the lines, that fit at these sizes.
+const LETTERS_MAX: usize = 22;
+const LINES_MAX: usize = 18;
+
+fn wrapped(name: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<Vec<char>> = Vec::new();
+    for word in name.split(' ').map(|word| Vec::from_iter(word.chars())) {
+        match lines
+            .last_mut()
+            .filter(|line| line.len() + word.len() < width)
+        {
+            Some(line) => line.extend([' '].into_iter().chain(word)),
+            None => lines.extend(word.chunks(width).map(<[char]>::to_vec)),
+        }
+    }
+    lines.resize(lines.len().max(1), Vec::new());
+    lines.into_iter().map(String::from_iter).collect()
+}
 
 pub(super) fn draw(chart: &Chart, area: &Area<'_>) -> Drawn {
-    let fine = FINE as i32;
-    let text = |name: &str, x: i32, line: i32| {
-        let place = (x * fine, (FROM_TOP + LINE * line - 5) * fine);
-        Text::new(short(name, LETTERS_MAX), place, letters(TEXT))
-    };
-    let mut line = 0;
-    if !chart.legend.is_empty() {
-        area.draw(&text(&chart.legend, 0, line))?;
-        line += 1;
-    }
-    for (place, curve) in chart.curves.iter().take(CURVES_MAX).enumerate() {
-        draw_sample(area, chart, (FROM_TOP + LINE * line) * fine, place)?;
-        area.draw(&text(&curve.name, SAMPLE + 8, line))?;
-        line += 1;
-    }
+    let mut names =
+        Vec::from_iter((!chart.legend.is_empty()).then(|| (None, chart.legend.clone())));
+    names.extend(
+        chart
+            .curves
+            .iter()
+            .take(CURVES_MAX)
+            .enumerate()
+            .map(|(place, curve)| (Some(place), curve.name.clone())),
+    );
     let left_out = chart.curves.len().saturating_sub(CURVES_MAX);
-    if left_out > 0 {
-        area.draw(&text(
-            &format!("and {left_out} not shown"),
-            SAMPLE + 8,
-            line,
-        ))?;
+    names.extend((left_out > 0).then(|| (None, format!("and {left_out} not shown"))));
+    // Many long names get smaller letters.
+    let scaled = |count: usize, size: u32| count * TEXT as usize / size as usize;
+    let fits = |size: &u32| {
+        names
+            .iter()
+            .map(|(_, name)| wrapped(name, scaled(LETTERS_MAX, *size)).len())
+            .sum::<usize>()
+            <= scaled(LINES_MAX, *size)
+    };
+    let (size, fine) = ((1..=TEXT).rev().find(fits).unwrap_or(1), FINE as i32);
+    let (height, mut y) = (
+        LINE * fine * size.cast_signed() / TEXT.cast_signed(),
+        FROM_TOP * fine,
+    );
+    for (place, name) in &names {
+        place.map_or(Ok(()), |place| draw_sample(area, chart, y, place))?;
+        for line in wrapped(name, scaled(LETTERS_MAX, size)) {
+            area.draw(&Text::new(
+                line,
+                (place.map_or(0, |_| (SAMPLE + 8) * fine), y - height / 4),
+                letters(size),
+            ))?;
+            y += height;
+        }
     }
     Ok(())
 }

@@ -98,3 +98,16 @@ fn each_curve_from_theory_has_its_own_dashes() {
         "the second has shorter ones: {none} {one} {two}"
     );
 }
+
+#[test]
+fn a_long_name_goes_on_in_the_next_line() {
+    let text = svg(&chart(vec![curve(
+        "latency 40..150 ms, loss 30 %",
+        Look::Line,
+        5,
+    )]));
+    assert!(
+        text.contains("\nlatency 40..150 ms,\n") && text.contains("\nloss 30 %\n"),
+        "{text}"
+    );
+}

@@ -40,18 +40,31 @@ impl Checker for Agreement {
 /// The entries that differ between nodes, and which nodes hold the same version.
 fn differing(world: &World) -> String {
     let mut held: BTreeMap<String, BTreeMap<u64, Vec<usize>>> = BTreeMap::new();
-    let running = world.running();
-    for index in &running {
-        let registry = world.machines[*index]
-            .peer
-            .as_ref()
-            .map(|peer| peer.registry());
-        for (key, entry) in registry.into_iter().flat_map(|registry| registry.entries()) {
-            let states = held.entry(key.to_string()).or_default();
-            states.entry(entry.leaf(key)).or_default().push(index + 1);
+    let peers = || {
+        world
+            .machines
+            .iter()
+            .zip(1..)
+            .filter_map(|(one, number)| Some((number, one.peer.as_ref()?)))
+    };
+    for key in std::collections::BTreeSet::from_iter(
+        peers().flat_map(|(_, peer)| peer.registry().entries().map(|(key, _)| key)),
+    ) {
+        for (number, peer) in
+            peers().filter(|(_, peer)| crate::world::observing::needs_entry(peer, key))
+        {
+            let state = peer
+                .registry()
+                .entry(key)
+                .map_or(0, |entry| entry.leaf(key));
+            held.entry(key.to_string())
+                .or_default()
+                .entry(state)
+                .or_default()
+                .push(number);
         }
     }
-    held.retain(|_, states| states.len() > 1 || states.values().any(|by| by.len() < running.len()));
+    held.retain(|_, states| states.len() > 1);
     let entries = held.iter().take(NAMED_MAX);
     let entries = entries.map(|(key, states)| {
         let groups: Vec<_> = states.values().collect();

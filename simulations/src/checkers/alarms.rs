@@ -1,11 +1,11 @@
-//! If a drill kills a machine or its engine, or a service lacks a task for whatever reason, a running node says so in the end.
+//! If a drill kills a machine, its engine or its disk, or a service lacks a task for whatever reason, a running node says so in the end.
 //!
 //! Why: the exemptions of the other rules leave a matter to a person, who has to hear of it.
 
 use shoal_scheduler::{task::TaskState, view::Trouble};
 
 use super::{Checker, demand::shortages};
-use crate::{World, audit::Exemption};
+use crate::World;
 
 #[derive(Debug)]
 pub(super) struct Alarms;
@@ -30,16 +30,18 @@ impl Checker for Alarms {
             .enumerate()
             .filter(|(index, one)| one.is_member && world.audit.is_victim(*index))
         {
-            let is_unwatched = || {
-                views
-                    .keys()
-                    .all(|other| world.machines[*other].zone() != machine.zone())
+            let names_disk = || {
+                let mut nodes = views
+                    .values()
+                    .filter_map(|view| view.nodes.get(&machine.id()));
+                nodes.any(|node| node.disk_trouble().is_some())
             };
             let is_missed = match machine.has_agent() {
+                true if machine.has_sick_disk => !names_disk(),
                 true => machine.has_lost_engine() && !all.contains(&Trouble::Engine(machine.id())),
                 false => {
                     !all.contains(&Trouble::Down(machine.id()))
-                        && !world.audit.exempts(Exemption::SilentZone, is_unwatched())
+                        && !all.contains(&Trouble::Offline(machine.id()))
                 }
             };
             if is_missed {

@@ -205,7 +205,7 @@ fn is_alive(world: &World, node: &NodeId) -> bool {
     running.any(|one| world.machines[one].id() == *node)
 }
 
-/// The tasks of a slot and their machines, for the error.
+/// The tasks of a slot with their machines, and the moves of its data, for the error.
 fn whereabouts(world: &World, slot: &(ServiceId, Slot)) -> String {
     let machines = world.machines.iter().enumerate();
     let tasks = machines.flat_map(|(index, one)| {
@@ -216,10 +216,12 @@ fn whereabouts(world: &World, slot: &(ServiceId, Slot)) -> String {
     });
     let live =
         tasks.filter(|(_, task)| (task.service, task.slot) == *slot && !task.state.is_terminal());
-    Vec::from_iter(
-        live.map(|(index, task)| {
-            format!("n{}: {}: {}", index + 1, task.service_name, task.message)
-        }),
-    )
-    .join(", ")
+    let live = live
+        .map(|(index, task)| format!("n{}: {}: {}", index + 1, task.service_name, task.message));
+    let peers = world.machines.iter().flat_map(|one| &one.peer);
+    let moves = peers
+        .flat_map(Peer::moves)
+        .filter(|one| (one.report.service, one.report.slot) == *slot)
+        .map(|one| one.words);
+    Vec::from_iter(live.chain(BTreeSet::from_iter(moves))).join(", ")
 }

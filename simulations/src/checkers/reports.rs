@@ -18,26 +18,14 @@ impl Checker for Reports {
         if world.reports_agree() {
             return Ok(());
         }
-        let held = || {
-            world
-                .machines
-                .iter()
-                .enumerate()
-                .filter_map(|(index, one)| Some((index + 1, one.peer.as_ref()?.observed())))
-        };
-        let lacking = held()
-            .flat_map(|(_, all)| all.records())
-            .find_map(|record| {
-                let (number, all) =
-                    held().find(|(_, all)| all.get(&record.node, record.topic) != Some(record))?;
-                let own = all.get(&record.node, record.topic).map(|own| own.version());
-                Some(format!(
-                    "of topic {} of {}, n{number} has version {own:?}, and another node {:?}",
-                    record.topic.0,
-                    record.node,
-                    record.version()
-                ))
-            });
-        Err(lacking.unwrap_or_default())
+        world.lacking_report().map_or(Ok(()), |(index, record)| {
+            Err(format!(
+                "of topic {} of {}, n{} has another version than {:?}",
+                record.topic.0,
+                record.node,
+                index + 1,
+                record.version()
+            ))
+        })
     }
 }

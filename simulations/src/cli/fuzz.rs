@@ -40,6 +40,9 @@ pub(crate) struct FuzzArgs {
     /// Number of machines, instead of each seed's choice
     #[arg(long, value_name = "N", value_parser = super::replay::machines)]
     machines: Option<usize>,
+    /// Skip the seeds whose clusters have no zones
+    #[arg(long)]
+    zones: bool,
     /// Put a known bug back, and stop when a seed has found it (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
     bug: Option<PlantedBug>,
@@ -95,6 +98,9 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                 ..Case::of(seed).with(args.lies.clone())
             };
             let features = Feature::drawn(&case);
+            if args.zones && !features.contains(&Feature::Zones) {
+                continue;
+            }
             let run = || bugs::with_planted(args.bug, || fuzz::explore(&case, &features));
             let (explored, reached) = marks::reached(run);
             add(&total, &features, explored, &reached, args);

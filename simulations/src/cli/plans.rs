@@ -29,6 +29,7 @@ const PLANS: &[(&str, &str)] = plans![
     "dissemination",
     "edge-day",
     "fleet",
+    "fleet-busy",
     "healing",
     "join-storm",
     "lifeguard",
@@ -48,6 +49,7 @@ const PLANS: &[(&str, &str)] = plans![
     "swim-loss",
     "trace-cluster",
     "trace-packing",
+    "uplink-loss",
 ];
 
 /// Runs the command.

@@ -31,7 +31,9 @@ pub(super) fn deploy(world: &mut World, plan: &Plan, service: &ServicePlan, watc
     let nodes = plan.cluster.nodes;
     let expected = expected_tasks(world, plan, service);
     watch.dissemination.ordered(world, &service.name, expected);
-    watch.availability.ordered(&service.name, expected);
+    if plan.extras_of(service).tasks != crate::plan::extras::Tasks::Finish {
+        watch.availability.ordered(&service.name, expected);
+    }
     if world.has_rival() {
         return world.deploy_on_rival(&service.name, expected);
     }
@@ -283,7 +285,16 @@ fn expected_tasks(world: &World, plan: &Plan, service: &ServicePlan) -> u64 {
 }
 
 /// Orders an update at the first node that knows the service.
-pub(super) fn update(world: &mut World, plan: &Plan, service: &ServicePlan, number: usize) {
+pub(super) fn update(
+    world: &mut World,
+    plan: &Plan,
+    service: &ServicePlan,
+    number: usize,
+    watch: &mut Watch,
+) {
+    watch
+        .dissemination
+        .updated(world, &service.name, number as u64 + 1);
     let nodes = plan.cluster.nodes;
     let mut spec = plan.spec_of(service);
     spec["TaskTemplate"]["ForceUpdate"] = (number + 1).into();

@@ -1,4 +1,5 @@
 //! Measures the time from the order to create a service until each node knows the service, and until all its tasks run.
+//! Also the time from an update until all tasks are new.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,29 +9,64 @@ use std::{
 use shoal_scheduler::registry::{Key, kind};
 
 use super::Measured;
-use crate::World;
+use crate::{Machine, World, runtime::CRASHES};
 
 /// An order that spreads through the cluster.
 #[derive(Debug)]
 struct Spread {
     at: Duration,
     key: Key,
-    name: String,
-    expected: usize,
     unaware: BTreeSet<usize>,
     known: Vec<Duration>,
-    /// By machine: how many tasks of the service ran when the machine was last checked.
+    tasks: Rollout,
+}
+
+/// The tasks that an order asks for.
+#[derive(Debug, Default)]
+struct Rollout {
+    at: Duration,
+    name: String,
+    expected: usize,
+    /// The number of the update whose tasks count. `None`: all count.
+    update: Option<u64>,
+    /// By machine: how many of them ran when the machine was last checked.
     running: BTreeMap<usize, usize>,
     all_run: Option<Duration>,
 }
 
-impl Spread {
-    /// Counts the running tasks of the service on a machine. Returns whether their number has changed.
-    fn recount(&mut self, world: &World, machine: usize) -> bool {
-        let tasks = world.machines[machine].tasks.values();
-        let of_it = tasks.filter(|task| task.is_running && task.report.service_name == self.name);
-        let count = of_it.count();
-        self.running.insert(machine, count).unwrap_or(0) != count
+impl Rollout {
+    fn count(&self, machine: &Machine) -> usize {
+        let of_it = machine
+            .tasks
+            .values()
+            .filter(|task| task.is_running && task.report.service_name == self.name);
+        of_it
+            .filter(|task| {
+                self.update.is_none_or(|number| {
+                    task.spec.task_template.force_update == number
+                        && task.spec.container().command != [CRASHES]
+                })
+            })
+            .count()
+    }
+
+    fn look(&mut self, world: &World, machine: usize) {
+        if self.all_run.is_some() {
+            return;
+        }
+        let count = self.count(&world.machines[machine]);
+        // Check all machines only if the number of running tasks has changed on this one.
+        if self.running.insert(machine, count).unwrap_or(0) != count
+            && world.runs_exactly(&self.name, self.expected)
+            && world
+                .machines
+                .iter()
+                .map(|one| self.count(one))
+                .sum::<usize>()
+                == self.expected
+        {
+            self.all_run = Some(world.now() - self.at);
+        }
     }
 }
 
@@ -38,6 +74,7 @@ impl Spread {
 #[derive(Debug, Default)]
 pub(super) struct Dissemination {
     spreads: Vec<Spread>,
+    updates: Vec<Rollout>,
 }
 
 impl Dissemination {
@@ -46,13 +83,26 @@ impl Dissemination {
         self.spreads.push(Spread {
             at: world.now(),
             key: Key::of(kind::SERVICE, name),
-            name: name.to_owned(),
-            expected: usize::try_from(expected).unwrap_or(usize::MAX),
             unaware: world.running().into_iter().collect(),
             known: Vec::new(),
-            running: BTreeMap::new(),
-            all_run: None,
+            tasks: Rollout {
+                at: world.now(),
+                name: name.to_owned(),
+                expected: usize::try_from(expected).unwrap_or(usize::MAX),
+                ..Rollout::default()
+            },
         });
+    }
+
+    pub(super) fn updated(&mut self, world: &World, name: &str, number: u64) {
+        let first = self.spreads.iter().find(|one| one.tasks.name == name);
+        self.updates.extend(first.map(|first| Rollout {
+            at: world.now(),
+            name: name.to_owned(),
+            expected: first.tasks.expected,
+            update: Some(number),
+            ..Rollout::default()
+        }));
     }
 
     pub(super) fn look(&mut self, world: &World, machine: usize) {
@@ -64,14 +114,11 @@ impl Dissemination {
                     spread.known.push(world.now() - spread.at);
                 }
             }
-            // Check all machines only if the number of running tasks has changed on this one.
-            if spread.all_run.is_none()
-                && spread.recount(world, machine)
-                && world.runs_exactly(&spread.name, spread.expected)
-            {
-                spread.all_run = Some(world.now() - spread.at);
-            }
+            spread.tasks.look(world, machine);
         }
+        self.updates
+            .iter_mut()
+            .for_each(|update| update.look(world, machine));
     }
 
     pub(super) fn conclude(&mut self, measured: &mut Measured) {
@@ -89,7 +136,10 @@ impl Dissemination {
             .filter_map(|spread| spread.known.iter().max())
             .map(seconds)
             .collect();
-        let run = self.spreads.iter().filter_map(|spread| spread.all_run);
+        let run = self
+            .spreads
+            .iter()
+            .filter_map(|spread| spread.tasks.all_run);
         let run: Vec<f64> = run.map(|time| time.as_secs_f64()).collect();
         let late = self
             .spreads
@@ -99,5 +149,18 @@ impl Dissemination {
         measured.series("order_known_s", known);
         measured.series("order_known_to_all_s", known_to_all);
         measured.series("order_runs_s", run);
+        if !self.updates.is_empty() {
+            let times = Vec::from_iter(
+                self.updates
+                    .iter()
+                    .filter_map(|one| one.all_run.as_ref())
+                    .map(seconds),
+            );
+            measured.measure(
+                "rollouts_unfinished",
+                (self.updates.len() - times.len()) as f64,
+            );
+            measured.series("rollout_s", times);
+        }
     }
 }

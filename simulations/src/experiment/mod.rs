@@ -136,7 +136,7 @@ fn run_agents(plan: &Plan, seed: u64, own: Option<Starter>) -> Result<RunRecord,
     world.traffic = crate::Traffic::default();
     world.links.wire = crate::links::Wire::default();
     world.notices.clear();
-    world.links.sites.bytes = 0;
+    world.links.sites.reset_traffic();
     world.takes_notes = true;
     let mut timeline = Timeline::new(plan, seed, begin);
     let mut watch = Watch::new(plan, &world);
@@ -171,13 +171,7 @@ fn run_agents(plan: &Plan, seed: u64, own: Option<Starter>) -> Result<RunRecord,
         measured.measure("wire_packets_per_node_and_s", packets);
         let bytes = wire.bytes as f64 / node_seconds;
         measured.measure("wire_bytes_per_node_and_s", bytes);
-        let boxes = world.links.sites.boxes();
-        if boxes > 0 {
-            measured.measure(
-                "uplink_bytes_per_node_and_s",
-                world.links.sites.bytes as f64 / boxes as f64 / plan.duration.0.as_secs_f64(),
-            );
-        }
+        measure_uplinks(&world, plan.duration.0.as_secs_f64(), &mut measured);
     }
     Ok(RunRecord {
         measures: measured.measures,
@@ -186,6 +180,20 @@ fn run_agents(plan: &Plan, seed: u64, own: Option<Starter>) -> Result<RunRecord,
         virtual_s: world.now().as_secs_f64(),
         events: traffic.events,
     })
+}
+
+fn measure_uplinks(world: &World, seconds: f64, measured: &mut Measured) {
+    let sites = &world.links.sites;
+    let (all, mut each) = (
+        sites.bytes() as f64 / seconds,
+        Vec::from_iter(sites.bytes_per_box()),
+    );
+    each.sort_by(f64::total_cmp);
+    if let Some(median) = each.get(each.len() / 2) {
+        measured.measure("uplink_bytes_per_node_and_s", all / sites.boxes() as f64);
+        measured.measure("median_uplink_bytes_per_node_and_s", median / seconds);
+        measured.measure("all_uplinks_bytes_per_s", all);
+    }
 }
 
 /// Observes the cluster for all measures.

@@ -27,6 +27,7 @@ pub(super) fn world(
     world.protocol = plan.protocol.build(cluster.profile, cluster.nodes)?;
     world.links.link = plan.links.build()?;
     world.dials = true;
+    world.links.models_quic = true;
     world.runtime = plan.runtime.build();
     for (index, drawn) in properties(plan, seed).into_iter().enumerate() {
         let disk = &mut world.machines[index].disk;

@@ -144,7 +144,7 @@ impl<'a> Timeline<'a> {
                     actions::deploy(world, self.plan, &self.plan.services[place], watch);
                 }
                 Act::Update(place, number) => {
-                    actions::update(world, self.plan, &self.plan.services[place], number)
+                    actions::update(world, self.plan, &self.plan.services[place], number, watch)
                 }
                 Act::Strike(place, number, due) => {
                     self.strike(world, watch, (place, number), at);

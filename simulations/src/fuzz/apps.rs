@@ -14,7 +14,7 @@ use shoal_scheduler::{
 };
 
 use super::{Feature, Run, Violation, roles::change_role};
-use crate::{Outcome, lan::Lan};
+use crate::{Outcome, lan::Lan, zone_secret};
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 168, 1, 200);
 /// Only these apps run in containers.
@@ -69,6 +69,16 @@ impl Run<'_> {
             })?;
             self.lan = Some(Lan::new(&self.world, ADDRESS.into()));
         }
+        if self.has(Feature::Zones) && self.has(Feature::Secrets) {
+            let zones = self
+                .world
+                .machines
+                .iter()
+                .map(|one| Some(one.zone().to_owned()));
+            for zone in BTreeSet::from_iter(zones.chain([None])) {
+                self.command(|view| zone_secret::create(zone.as_deref(), view.this_node))?;
+            }
+        }
         for spec in &specs {
             self.command(|_| Order::CreateService {
                 spec_json: spec.to_string(),
@@ -82,6 +92,9 @@ impl Run<'_> {
         if self.has(Feature::Drills) || is_per_zone {
             let mut web = spec("web", is_per_zone);
             web["Mode"]["Replicated"]["Replicas"] = json!(rng.random_range(1..=4));
+            if is_per_zone && self.has(Feature::Secrets) {
+                web["TaskTemplate"]["ContainerSpec"]["Secrets"] = json!([{"SecretID": zone_secret::ID.to_string(), "SecretName": zone_secret::NAME}]);
+            }
             all.push(web);
             if self.has(Feature::Singletons) {
                 let mut bot = spec("bot", is_per_zone);

@@ -74,7 +74,7 @@ impl Orders {
             0 | 1 => about_a_node(&view, rng),
             20 if may_demote && has(Feature::Roles) => about_a_role(&view, rng),
             2 if has(Feature::Secrets) => about_a_secret(&view, rng),
-            3 | 4 if has(Feature::Jobs) => about_a_job(&view, rng),
+            3 | 4 if has(Feature::Jobs) => about_a_job(&view, has(Feature::Zones), rng),
             5..12 => about_an_app(&view, rng).unwrap_or_else(|| about_a_service(&view, names, rng)),
             _ => about_a_service(&view, names, rng),
         };
@@ -192,7 +192,7 @@ fn about_a_secret(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
     (Order::CreateFile(Box::new(new)), key)
 }
 
-fn about_a_job(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
+fn about_a_job(view: &ClusterView, has_zones: bool, rng: &mut ChaCha8Rng) -> (Order, Key) {
     let name = format!("j{}", rng.random_range(0..JOBS));
     let key = Key::of(kind::SERVICE, name.clone());
     let mut services = view.services.values();
@@ -205,15 +205,18 @@ fn about_a_job(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
             "TotalCompletions": rng.random_range(1..=7),
         }}),
     };
-    let spec_json = json!({
+    let mut spec = json!({
         "Name": name,
         "TaskTemplate": {
             "ContainerSpec": {"Image": "scratch", "Command": [ENDS]},
             "RestartPolicy": {"Condition": "on-failure", "Delay": 1_000_000_000},
         },
         "Mode": mode,
-    })
-    .to_string();
+    });
+    if has_zones && rng.random_bool(0.7) {
+        spec["Labels"]["shoal.per"] = json!("zone");
+    }
+    let spec_json = spec.to_string();
     let order = match known.map(|one| (one.id, one.version)) {
         None => Order::CreateService { spec_json },
         Some((service, _)) if rng.random_bool(0.2) => Order::RemoveService { service },
@@ -228,7 +231,11 @@ fn about_a_job(view: &ClusterView, rng: &mut ChaCha8Rng) -> (Order, Key) {
 
 /// The secrets for a new spec: usually none, sometimes a random one.
 fn some_secret(view: &ClusterView, rng: &mut ChaCha8Rng) -> Vec<serde_json::Value> {
-    let secrets: Vec<_> = view.secrets.values().collect();
+    let secrets = Vec::from_iter(
+        view.secrets
+            .values()
+            .filter(|one| !one.spec.name.starts_with(crate::zone_secret::NAME)),
+    );
     if secrets.is_empty() || !rng.random_bool(0.3) {
         return Vec::new();
     }

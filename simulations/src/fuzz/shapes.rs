@@ -98,11 +98,14 @@ fn open_shops(world: &mut World, rng: &mut ChaCha8Rng) {
         loss: Loss::Independent(0.02),
         ..Link::default()
     };
+    world.links.models_quic = true;
     let mut end = world.machines.len();
     while end > 2 {
         let start = (end - rng.random_range(2..=3)).max(1);
         world.add_site(start..end, any_nat(rng), Some(uplink.clone()));
+        let has_workers = rng.random_bool(0.5);
         for machine in &mut world.machines[start..end] {
+            machine.joins_as_worker = has_workers;
             machine
                 .labels
                 .insert(zone::LABEL.to_owned(), format!("shop-{}", start + 1));

@@ -4,6 +4,7 @@
 //! So the traffic on one link does not affect the others.
 
 mod link;
+mod recovery;
 mod sites;
 mod wire;
 
@@ -24,7 +25,7 @@ pub use self::{
 };
 use crate::streams;
 
-/// A lost packet of a stream is sent again after this time.
+/// Without [`Links::models_quic`], a lost packet of a stream is sent again after this time.
 const RETRANSMISSION: Duration = Duration::from_millis(50);
 /// The maximum number of retransmissions of a message on a stream.
 const TRIES_MAX: u32 = 40;
@@ -36,6 +37,8 @@ pub struct Links {
     pub link: Link,
     /// The traffic on all links so far.
     pub wire: Wire,
+    /// Whether streams take as long as QUIC's. Plans set it. Otherwise a message takes twice the latency, and 50 ms for each loss.
+    pub models_quic: bool,
     pub(crate) sites: sites::Sites,
     seed: u64,
     /// Links with a behaviour of their own, by (from, to).
@@ -70,6 +73,7 @@ impl Links {
         Self {
             link: Link::default(),
             wire: Wire::default(),
+            models_quic: false,
             sites: sites::Sites::default(),
             seed,
             special: BTreeMap::new(),
@@ -176,7 +180,7 @@ impl Links {
     /// The bytes that machines have sent and received through uplinks.
     #[must_use]
     pub fn uplink_bytes(&self) -> u64 {
-        self.sites.bytes
+        self.sites.bytes()
     }
 
     /// Counts packets and bytes of the transport itself.
@@ -232,24 +236,41 @@ impl Links {
         let is_cut = [(from, to), (to, from)]
             .into_iter()
             .any(|way| self.is_cut(way.0, way.1) || loses_all(way));
+        let delivery = self.deliver(from, to, bytes);
+        let part = usize::try_from(wire::PACKET_BYTES_MAX).map_or(bytes, |most| bytes.min(most));
         let (link, state) = self.way(from, to);
-        // Opening a stream needs no round trip. The factor 2 is for acknowledgements, which slow down the data.
-        let mut time = link.latency.draw(&mut state.rng) * 2;
-        for _ in 0..TRIES_MAX {
-            if !link.loss.strikes(&mut state.is_bad, &mut state.rng) {
-                break;
-            }
-            time += RETRANSMISSION;
-        }
         let sent = state.occupy(link, bytes, now);
         let before = self.wire.bytes;
+        for _ in 0..delivery.repeated {
+            self.wire.message(part, &mut wire::Owed::default(), now);
+        }
         self.wire.message(bytes, self.owed[from].to(to, now), now);
         if !is_cut {
             self.wire.arrived(self.owed[to].to(from, now), now);
         }
         self.sites
             .count(from, to, self.wire.bytes.saturating_sub(before), !is_cut);
-        (!is_cut).then(|| sent + time + self.stall_time(from, to, now))
+        Some(sent + delivery.after.filter(|_| !is_cut)? + self.stall_time(from, to, now))
+    }
+
+    fn deliver(&mut self, from: usize, to: usize, bytes: usize) -> recovery::Delivery {
+        if self.models_quic {
+            let back = self.way(to, from).0;
+            let back = recovery::WayBack {
+                latency: back.latency.mean(),
+                loss: back.loss.mean().min(1.0),
+            };
+            let (link, state) = self.way(from, to);
+            return recovery::deliver(link, back, bytes, &mut state.is_bad, &mut state.rng);
+        }
+        let (link, state) = self.way(from, to);
+        let time = link.latency.draw(&mut state.rng) * 2;
+        let losses =
+            (0..TRIES_MAX).take_while(|_| link.loss.strikes(&mut state.is_bad, &mut state.rng));
+        recovery::Delivery {
+            after: Some(time + losses.map(|_| RETRANSMISSION).sum()),
+            repeated: 0,
+        }
     }
 
     fn way(&mut self, from: usize, to: usize) -> (&Link, &mut State) {

@@ -24,13 +24,14 @@ pub(crate) struct Sites {
     /// The site of each machine.
     of: Vec<Option<usize>>,
     sites: Vec<(Nat, Option<Link>)>,
-    /// The bytes that the machines of all sites have sent and received through their uplinks.
-    pub(crate) bytes: u64,
+    /// For each site, the number of its machines, and the bytes that they have sent and received through its uplink.
+    traffic: Vec<(usize, u64)>,
 }
 
 impl Sites {
     pub(crate) fn add(&mut self, machines: Range<usize>, nat: Nat, uplink: Option<Link>) {
         self.of.resize(self.of.len().max(machines.end), None);
+        self.traffic.push((machines.len(), 0));
         self.of[machines].fill(Some(self.sites.len()));
         self.sites.push((nat, uplink));
     }
@@ -67,8 +68,26 @@ impl Sites {
     }
 
     pub(super) fn count(&mut self, from: usize, to: usize, bytes: u64, arrive: bool) {
-        self.bytes += bytes
-            * (u64::from(self.crossed(from, to).is_some())
-                + u64::from(arrive && self.crossed(to, from).is_some()));
+        let (sender, receiver) = (self.site(from), self.site(to));
+        if sender != receiver {
+            for site in sender.into_iter().chain(receiver.filter(|_| arrive)) {
+                self.traffic[site].1 += bytes;
+            }
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.traffic.iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// For each site, the bytes of its uplink divided by its machines.
+    pub(crate) fn bytes_per_box(&self) -> impl Iterator<Item = f64> {
+        self.traffic
+            .iter()
+            .map(|(boxes, bytes)| *bytes as f64 / *boxes as f64)
+    }
+
+    pub(crate) fn reset_traffic(&mut self) {
+        self.traffic.iter_mut().for_each(|(_, bytes)| *bytes = 0);
     }
 }

@@ -21,9 +21,9 @@ const ACK_BYTES: u64 = 11;
 /// A packet that has only an acknowledgement.
 const ALONE_BYTES: u64 = UNDER_BYTES + AROUND_BYTES + ACK_BYTES;
 /// The maximum number of stream bytes in one packet.
-const PACKET_BYTES_MAX: u64 = 1_160;
+pub(super) const PACKET_BYTES_MAX: u64 = 1_160;
 /// For this long, an acknowledgement waits for another packet that can carry it.
-const ACK_WAITS: Duration = Duration::from_millis(25);
+pub(super) const ACK_WAITS: Duration = Duration::from_millis(25);
 
 /// The traffic on all links so far, including headers and acknowledgements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -24,6 +24,7 @@ impl Extras {
             labels: BTreeMap::new(),
             constraints: Vec::new(),
             updates: Vec::new(),
+            tasks: Tasks::Serve,
         };
         self.services.get(name).unwrap_or(&NONE)
     }
@@ -34,6 +35,18 @@ pub(crate) struct ServiceExtras {
     pub(super) labels: BTreeMap<String, String>,
     pub(super) constraints: Vec<String>,
     pub(crate) updates: Vec<UpdatePlan>,
+    pub(crate) tasks: Tasks,
+}
+
+/// What the tasks of a service do after their start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Tasks {
+    #[default]
+    Serve,
+    Crash,
+    /// The service is a job.
+    Finish,
 }
 
 /// An update that replaces all tasks of a service.
@@ -68,4 +81,13 @@ pub(crate) struct ZonePlan {
     /// Whether the nodes are not told their zone. Only the network has this shape then.
     #[serde(default)]
     pub(crate) untold: bool,
+}
+
+impl Extras {
+    pub(super) fn nodes_in_zones(&self) -> usize {
+        self.zones
+            .iter()
+            .map(|zone| zone.nodes.saturating_mul(zone.count.unwrap_or(1)))
+            .fold(0, usize::saturating_add)
+    }
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 use shoal_scheduler::spec::ServiceSpec;
 
 use super::{
-    extras::{ServiceExtras, UpdatePlan},
+    extras::{ServiceExtras, Tasks, UpdatePlan},
     sections::{Cluster, LatencyPlan, LossPlan},
     units::{Share, Time},
 };
@@ -48,6 +48,8 @@ pub(super) struct ServiceKeys {
     pub(super) constraints: Vec<String>,
     #[serde(default)]
     pub(super) updates: Vec<UpdatePlan>,
+    #[serde(default)]
+    pub(super) tasks: Tasks,
 }
 
 impl From<ServiceKeys> for ServicePlan {
@@ -70,12 +72,21 @@ impl ServicePlan {
     /// The service's spec in Docker's format, for a cluster with this number of nodes.
     pub(crate) fn spec(&self, extras: &ServiceExtras, nodes: usize) -> serde_json::Value {
         let mode = match (self.replicas, self.replicas_per_node) {
+            (None, None) if extras.tasks == Tasks::Finish => json!({"GlobalJob": {}}),
             (None, None) => json!({"Global": {}}),
+            _ if extras.tasks == Tasks::Finish => {
+                json!({"ReplicatedJob": {"MaxConcurrent": self.tasks(nodes), "TotalCompletions": self.tasks(nodes)}})
+            }
             _ => json!({"Replicated": {"Replicas": self.tasks(nodes)}}),
+        };
+        let command = match extras.tasks {
+            Tasks::Serve => "serve",
+            Tasks::Crash => crate::runtime::CRASHES,
+            Tasks::Finish => crate::runtime::ENDS,
         };
         let mut spec = json!({
             "Name": self.name,
-            "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
+            "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": [command]}},
             "Mode": mode,
         });
         if !extras.labels.is_empty() {

@@ -24,6 +24,7 @@ pub(super) struct PlanKeys {
     #[serde(default)]
     duration: Time,
     measure: BTreeSet<Measure>,
+    #[serde(default)]
     cluster: Cluster,
     #[serde(default)]
     links: Links,
@@ -61,6 +62,7 @@ impl From<PlanKeys> for Plan {
                     labels: one.labels.clone(),
                     constraints: one.constraints.clone(),
                     updates: one.updates.clone(),
+                    tasks: one.tasks,
                 },
             )
         });
@@ -74,6 +76,9 @@ impl From<PlanKeys> for Plan {
             services: services.collect(),
             fault_zones: fault_zones.collect(),
         };
+        if keys.cluster.nodes == 0 && !keys.sweep.extras.zones.is_empty() {
+            keys.cluster.nodes = keys.sweep.extras.nodes_in_zones().saturating_add(1);
+        }
         Self {
             title: keys.title,
             about: keys.about,

@@ -7,7 +7,7 @@
 mod churn;
 mod curves;
 pub mod epidemics;
-mod extras;
+pub(crate) mod extras;
 mod failures;
 mod faults;
 mod figures;
@@ -151,7 +151,7 @@ impl Plan {
         let machines = self.machines();
         if self.cluster.nodes == 0 || machines > NODES_MAX {
             return Err(PlanError::new(format!(
-                "cluster: {machines} machines are not allowed: there must be 1 to {NODES_MAX}, and at least one node"
+                "cluster: {machines} machines are not allowed: there must be 1 to {NODES_MAX}, and at least one node (cluster.nodes)"
             )));
         }
         if self.measure.is_empty() {

@@ -26,10 +26,11 @@ pub enum Start {
 }
 
 /// `[cluster]`: the machines of the cluster.
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Machines that are members from the beginning, 1 to 100,000.
+    /// Machines that are members from the beginning, 1 to 100,000. With zones, the default is their machines and one more.
+    #[serde(default)]
     pub nodes: usize,
     /// Machines that are off and not members at the beginning. Default: 0.
     #[serde(default)]

@@ -162,8 +162,7 @@ impl Theory {
             }
             Self::OrderKnown => {
                 let link = plan.links.build()?;
-                // A round is two latencies of a datagram: see `Links::stream`.
-                let round = 2.0 * link.latency.mean().as_secs_f64();
+                let round = link.latency.mean().as_secs_f64();
                 let disk = plan.disks.delay.as_ref().map(|delay| delay.0.clone());
                 let disk = disk.unwrap_or(crate::Disk::DELAY);
                 let disk = (*disk.start() + *disk.end()).as_secs_f64() / 2.0;

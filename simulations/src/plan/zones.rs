@@ -28,16 +28,11 @@ impl Site<'_> {
 }
 
 impl Plan {
-    fn nodes_in_zones(&self) -> usize {
-        self.extras()
-            .zones
-            .iter()
-            .map(|zone| zone.nodes.saturating_mul(zone.count.unwrap_or(1)))
-            .fold(0, usize::saturating_add)
-    }
-
     pub(crate) fn sites(&self) -> impl Iterator<Item = Site<'_>> {
-        let mut end = self.cluster.nodes.saturating_sub(self.nodes_in_zones());
+        let mut end = self
+            .cluster
+            .nodes
+            .saturating_sub(self.extras().nodes_in_zones());
         self.extras()
             .zones
             .iter()
@@ -63,10 +58,10 @@ impl Plan {
         {
             return Err("nodes and count must be at least 1".to_owned());
         }
-        if self.nodes_in_zones() > self.cluster.nodes {
+        if self.extras().nodes_in_zones() > self.cluster.nodes {
             return Err(format!(
                 "they have {} machines, but cluster.nodes is {}",
-                self.nodes_in_zones(),
+                self.extras().nodes_in_zones(),
                 self.cluster.nodes
             ));
         }

@@ -49,11 +49,40 @@ pub(super) fn readable(name: &str) -> String {
         .iter()
         .find_map(|(ending, unit)| Some((name.strip_suffix(ending)?, *unit)))
         .unwrap_or((name, ""));
-    words.rsplit('.').next().unwrap_or(words).replace('_', " ") + unit
+    let mut parts = words.trim_end_matches('"').split('.');
+    match (parts.next_back().unwrap_or(words), parts.next()) {
+        ("count", Some(section)) => format!("number of {section}"),
+        (last, _) => last.replace('_', " ") + unit,
+    }
+}
+
+/// A value without the punctuation of a plan's file.
+pub(super) fn in_words(value: &str) -> String {
+    match value {
+        "true" => "yes".to_owned(),
+        "false" => "no".to_owned(),
+        "[]" | "{}" => "none".to_owned(),
+        _ => Vec::from_iter(
+            value
+                .replace(['{', '}', '[', ']', '"', '='], "")
+                .split_whitespace(),
+        )
+        .join(" ")
+        .replace(" ,", ";"),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_legend_has_words() {
+        assert_eq!(super::readable("zones.0.count"), "number of zones");
+        assert_eq!(
+            super::in_words(r#"{ latency = "40 ms", loss = "2 %" }"#),
+            "latency 40 ms, loss 2 %"
+        );
+    }
+
     #[test]
     fn an_axis_has_words_and_a_unit() {
         assert_eq!(

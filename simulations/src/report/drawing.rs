@@ -56,7 +56,7 @@ pub(super) fn draw(results: &Results, figure: &Figure, panel: &Point) -> Option<
         Shape::Cdf => (figure.what.clone(), "share of samples".to_owned()),
         _ => (
             figure.along.clone().unwrap_or_default(),
-            format!("{}, mean ± 95 % CI", figure.what),
+            format!("{}, mean ± 95 % CI", readable(&figure.what)),
         ),
     };
     let chart = Chart {
@@ -65,7 +65,7 @@ pub(super) fn draw(results: &Results, figure: &Figure, panel: &Point) -> Option<
         y_label: readable(&y_label),
         x,
         y,
-        legend: figure.curves.clone().unwrap_or_default(),
+        legend: figure.curves.as_deref().map(readable).unwrap_or_default(),
         curves,
     };
     Some((title, svg(&chart)))
@@ -113,7 +113,7 @@ fn groups<'a>(
 
 fn name(figure: &Figure, value: Option<&Value>) -> String {
     match (&figure.curves, value) {
-        (Some(_), Some(value)) => value.to_string(),
+        (Some(_), Some(value)) => super::axes::in_words(&value.to_string()),
         _ if figure.theory.is_empty() => String::new(),
         _ => "measured".to_owned(),
     }

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use shoal_membership::{Addresses, NodeId, PublicKey};
 use shoal_scheduler::{
-    order::WriteConcern,
+    order::{Command, WriteConcern},
+    payload::TokenRecord,
     peer::{Input, JoinDenied, MembershipCheck, Ticket, Welcome},
+    registry::JoinTerms,
 };
 
 use super::{Outcome, World};
@@ -54,6 +56,34 @@ impl World {
         own
     }
 
+    fn make_worker_token(&mut self, member: usize, zone: String) -> String {
+        let id = format!("{TOKEN}-{member}-{zone}");
+        if self.machines[member]
+            .peer
+            .as_ref()
+            .is_some_and(|peer| peer.token_key(&id).is_none())
+        {
+            let record = TokenRecord {
+                is_standing: false,
+                is_expired: false,
+                key: PublicKey::from_bytes([1; 32]),
+                created_at: 0,
+                ttl: None,
+                uses: None,
+            };
+            self.command(
+                member,
+                Command::AddToken {
+                    id: id.clone(),
+                    record,
+                    terms: JoinTerms::new(Some(zone), true),
+                },
+                WriteConcern::Local,
+            );
+        }
+        id
+    }
+
     /// Asks the member `by_way_of` to admit a machine that is off. The machine starts when it is admitted. For the
     /// result, call [`Self::outcome`] with the member and the returned ticket. Returns `None` if the machine is on, or
     /// if the member is off, behind a NAT or out of reach.
@@ -76,6 +106,9 @@ impl World {
             .stream(index, by_way_of, REQUEST_BYTES, self.now)?;
         let token = match token {
             Some(token) => token.to_owned(),
+            None if self.machines[index].joins_as_worker => {
+                self.make_worker_token(by_way_of, self.machines[index].zone().to_owned())
+            }
             None => self.find_or_make_token(by_way_of),
         };
         self.next_order += 1;

@@ -1,8 +1,22 @@
 //! Questions about the current state of the whole cluster, for checkers and tests.
 
-use shoal_scheduler::task::TaskId;
+use shoal_scheduler::{observed::Record, peer::Peer, registry::Key, task::TaskId};
 
 use super::World;
+
+fn are_equal<T: PartialEq>(mut all: impl Iterator<Item = T>) -> bool {
+    all.next().is_none_or(|first| all.all(|one| one == first))
+}
+
+/// A zone's own nodes and the head office need its news, whatever they think.
+fn needs_zone(peer: &Peer, zone: &str) -> bool {
+    [zone, shoal_scheduler::spec::zone::DEFAULT].contains(&peer.zone_of(&peer.me()))
+        || peer.follows(zone)
+}
+
+pub(crate) fn needs_entry(peer: &Peer, key: &Key) -> bool {
+    key.zone().is_none_or(|zone| needs_zone(peer, zone))
+}
 
 impl World {
     /// Whether the agents of all `watchers` run, and each of them sees all other machines of `watched` as alive.
@@ -45,25 +59,57 @@ impl World {
         peer.is_some_and(|peer| !peer.registry().trust().is_demoted(&peer.me()))
     }
 
-    /// Whether all running agents hold the same registry.
+    /// Whether all running agents hold the same registry. A branch needs no entries of other zones.
     #[must_use]
     pub fn registries_agree(&self) -> bool {
-        let roots = self
-            .machines
-            .iter()
-            .filter_map(|machine| machine.peer.as_ref());
-        let mut roots = roots.map(|peer| peer.registry().digests().root());
-        let first = roots.next();
-        roots.all(|root| Some(root) == first)
+        let peers = || self.machines.iter().filter_map(|one| one.peer.as_ref());
+        let is_shared = |key: &Key| {
+            are_equal(
+                peers()
+                    .filter(|peer| needs_entry(peer, key))
+                    .map(|peer| peer.registry().entry(key).map(|entry| entry.leaf(key))),
+            )
+        };
+        are_equal(peers().map(|peer| peer.registry().digests().root()))
+            || are_equal(peers().map(|peer| peer.registry().common_digest()))
+                && peers().all(|peer| {
+                    peer.registry()
+                        .entries()
+                        .all(|(key, _)| key.zone().is_none() || is_shared(key))
+                })
     }
 
-    /// Whether all running agents hold the same reports about nodes and tasks.
+    /// Whether all running agents hold the same reports about nodes and tasks. A branch needs none that belong to other zones.
     #[must_use]
     pub fn reports_agree(&self) -> bool {
         let peers = self.machines.iter().filter_map(|one| one.peer.as_ref());
-        let mut roots = peers.map(|peer| peer.observed().digests().root());
-        let first = roots.next();
-        roots.all(|root| Some(root) == first)
+        are_equal(peers.map(|peer| peer.observed().digests().root()))
+            || self.lacking_report().is_none()
+    }
+
+    /// A machine, and a report that it needs and lacks.
+    pub(crate) fn lacking_report(&self) -> Option<(usize, &Record)> {
+        let peers = || {
+            self.machines
+                .iter()
+                .enumerate()
+                .filter_map(|(index, one)| Some((index, one.peer.as_ref()?)))
+        };
+        let needs = |peer: &Peer, record: &Record| {
+            !record.topic.is_of_zone() || needs_zone(peer, peer.zone_of(&record.node))
+        };
+        let mut all = peers().flat_map(|(_, peer)| {
+            peer.observed()
+                .records()
+                .filter(move |record| needs(peer, record))
+        });
+        all.find_map(|record| {
+            let (index, _) = peers().find(|(_, peer)| {
+                needs(peer, record)
+                    && peer.observed().get(&record.node, record.topic) != Some(record)
+            })?;
+            Some((index, record))
+        })
     }
 
     /// Whether all running agents know the admission of every member.
@@ -115,15 +161,15 @@ impl World {
             .collect()
     }
 
-    /// Whether the service runs this number of slots, each exactly once.
+    /// Whether the service runs this number of slots, each exactly once. Those of a service for each zone count in each.
     #[must_use]
     pub fn runs_exactly(&self, service: &str, replicas: usize) -> bool {
         let slots: Vec<_> = self
             .machines
             .iter()
-            .flat_map(|machine| machine.tasks.values())
-            .filter(|task| task.is_running && task.report.service_name == service)
-            .map(|task| task.report.slot)
+            .flat_map(|machine| machine.tasks.values().map(move |task| (machine, task)))
+            .filter(|(_, task)| task.is_running && task.report.service_name == service)
+            .map(|(machine, task)| (task.report.slot, machine.area(&task.spec)))
             .collect();
         let distinct: std::collections::BTreeSet<_> = slots.iter().collect();
         slots.len() == replicas && distinct.len() == replicas

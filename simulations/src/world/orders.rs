@@ -32,6 +32,22 @@ impl World {
         ticket
     }
 
+    /// Like [`Self::order_with`], for any command.
+    pub fn command(
+        &mut self,
+        index: usize,
+        command: shoal_scheduler::order::Command,
+        concern: WriteConcern,
+    ) -> Ticket {
+        self.next_order += 1;
+        let ticket = Ticket(1 << 40 | self.next_order);
+        if let Some(peer) = &mut self.machines[index].peer {
+            peer.submit(ticket, command, concern);
+        }
+        self.input(index, Input::Tick);
+        ticket
+    }
+
     /// Changes what an agent knows of its machine, such as processors and memory, until the agent starts again. Earlier
     /// changes are undone.
     pub fn change_facts(&mut self, index: usize, change: impl FnOnce(&mut NodeFacts)) {

@@ -129,7 +129,7 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "1a975caaeff01f4c");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "c2e29cd662ec0eba");
 }
 
 /// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
@@ -235,4 +235,40 @@ fn a_home_that_returns_starts_no_task_on_replaced_data() {
 #[test]
 fn the_writes_of_a_node_go_with_its_refused_admission() {
     assert_eq!(fuzz::run(61_794).violation, None);
+}
+
+/// A shop of managers removes a job and purges the removal, while other entries keep changing.
+#[test]
+fn a_hub_learns_of_a_purge_in_a_busy_shop() {
+    let case = Case {
+        machines: Some(5),
+        ..Case::of(75_171)
+    };
+    assert_eq!(fuzz::run_case(&case).violation, None);
+}
+
+/// A node with an old disk runs a slot whose home is dead. Then a person removes the home.
+#[test]
+fn a_task_with_data_is_not_replaced_by_one_without() {
+    assert_eq!(fuzz::run(80_189).violation, None);
+}
+
+/// A node misses the rumour of a service, and learns of it just before it starts another one with the same volume.
+#[test]
+fn first_data_waits_for_a_lost_rumour() {
+    assert_eq!(fuzz::run(81_367).violation, None);
+}
+
+/// The tasks of a bad update crash while their node is frozen. In the second run, other nodes judge the update, too.
+#[test]
+fn a_frozen_node_completes_no_bad_update() {
+    for seed in [81_480, 82_320] {
+        assert_eq!(fuzz::run(seed).violation, None);
+    }
+}
+
+/// A node with an old disk has forgotten its promotion, and the only other node, which it has admitted since.
+#[test]
+fn a_node_shows_the_promotion_of_the_one_that_admitted_it() {
+    assert_eq!(fuzz::run(82_859).violation, None);
 }

@@ -161,7 +161,7 @@ fn order(nodes: usize) -> Plan {
 /// and some orders miss a node. So the test uses large clusters and the median.
 #[test]
 fn orders_reach_all_nodes_within_the_number_of_rounds_that_pittel_expects() {
-    for (nodes, seeds) in [(64, 0..15), (160, 0..5)] {
+    for (nodes, seeds) in [(64, 0..45), (160, 0..5)] {
         let plan = order(nodes);
         let [all] = samples(&plan, ["order_known_to_all_s"], seeds);
         let theory = Theory::OrderKnown.at(&plan).unwrap();

@@ -8,11 +8,11 @@ use std::{
 use serde_json::{Value, json};
 use shoal_membership::Profile;
 use shoal_scheduler::{
-    order::Order,
+    order::{Order, OrderError},
     task::{TaskId, TaskState},
     update::Stage,
 };
-use shoal_sim::World;
+use shoal_sim::{Outcome, World};
 
 use crate::ordering::ordered;
 
@@ -297,5 +297,43 @@ fn slots_that_missed_an_update_are_updated_one_at_a_time_by_a_later_write_that_c
         }
         assert_eq!(running(&world), of("second", 6), "seed {seed}");
         assert!(fewest >= 5, "seed {seed}: only {fewest} of six slots ran");
+    }
+}
+
+/// A client reads the service while its update runs, and writes when that is over.
+#[test]
+fn the_progress_of_an_update_refuses_a_change_only_if_it_has_replaced_the_spec() {
+    let config = json!({"FailureAction": "rollback"});
+    for (command, stage, is_refused) in [
+        ("second", Stage::Completed, false),
+        ("crashes", Stage::RollbackCompleted, true),
+    ] {
+        let mut world = World::cluster(3, Profile::Lan, 2);
+        deploy(&mut world, 2, &config);
+        update(&mut world, 0, Some(spec(command, 2, &config)));
+        let read = |world: &mut World| {
+            let view = world.machines[0].peer.as_mut().expect("an agent").view();
+            let (service, known) = view.services.first_key_value().expect("a service");
+            (*service, known.version)
+        };
+        let (service, early) = read(&mut world);
+        comes_to(&mut world, stage, SECOND * 120);
+        let (_, late) = read(&mut world);
+        assert!(late > early);
+        let mut refuses = |version| {
+            let order = Order::UpdateService {
+                service,
+                version,
+                spec_json: Some(spec("third", 2, &config)),
+            };
+            let ticket = world.order(0, order);
+            matches!(
+                world.outcome(0, ticket),
+                Some(Outcome::Ordered(Err(OrderError::OutOfSequence)))
+            )
+        };
+        assert!(refuses(early - 1) && refuses(late + 1));
+        assert_eq!(refuses(early), is_refused, "{command}");
+        assert_eq!(refuses(late), !is_refused, "only the first change counts");
     }
 }

@@ -11,7 +11,7 @@ use super::*;
 
 const DECADES: Duration = Duration::from_secs(50 * 365 * 86_400);
 
-fn workers_with(spec: &Value, seed: u64) -> World {
+pub(super) fn workers_with(spec: &Value, seed: u64) -> World {
     let mut world = fleet(2, seed);
     world
         .machines
@@ -50,7 +50,7 @@ fn reboot_cut_off(world: &mut World) {
     world.run_for(MINUTE);
 }
 
-fn with_copies() -> Value {
+pub(super) fn with_copies() -> Value {
     let (mut spec, labels) = (
         till(),
         json!({"shoal.copies": "1", "shoal.every": "10s", "shoal.restore_after": "20s"}),
@@ -249,4 +249,23 @@ fn a_worker_carries_out_the_move_that_a_neighbour_orders() {
         Vec::from_iter(tills(&world, 1).iter().map(|till| till.0)),
         [to]
     );
+}
+
+/// The box that has handed the data over has a later clock than the one that hands it back.
+#[test]
+fn data_moves_between_workers_whatever_their_clocks_say() {
+    let mut world = workers_with(&with_copies(), 1);
+    let first = tills(&world, 1)[0].0;
+    world.machines[first].clock.ahead += DECADES;
+    let mut home = first;
+    for _ in 0..2 {
+        change_node(&mut world, home, |spec| {
+            spec.availability = Availability::Drain
+        })
+        .unwrap();
+        world.run_for(MINUTE);
+        let now = Vec::from_iter(tills(&world, 1).iter().map(|till| till.0));
+        assert!(now.len() == 1 && now[0] != home, "from {home} to {now:?}");
+        home = now[0];
+    }
 }

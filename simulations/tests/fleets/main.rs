@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod crash_loops;
 mod data;
 mod floating;
+mod head_office;
 mod outages;
 mod plans;
 mod rollouts;
@@ -19,8 +21,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn layout(shops: usize, zone: &str) -> String {
     format!(
-        "cluster.nodes = {}\n[[zones]]\nname = 'shop'\ncount = {shops}\nnodes = 3\nuplink = {{ latency = '40..150 ms', loss = '2 %' }}\n{zone}",
-        1 + 3 * shops
+        "[[zones]]\nname = 'shop'\ncount = {shops}\nnodes = 3\nuplink = {{ latency = '40..150 ms', loss = '2 %' }}\n{zone}"
     )
 }
 

@@ -143,13 +143,15 @@ fn clients_stay_in_their_shop_and_a_box_in_the_wrong_zone_is_noticed() {
     let mut world = fleet(2, 1);
     deploy(&mut world, &till()).unwrap();
     world.run_for(MINUTE);
-    let seen = view(&mut world, 1);
-    assert_eq!(seen.tasks.len(), 2);
-    assert!(
-        seen.tasks
-            .values()
-            .all(|task| (task.clients == Clients::OfService) != seen.is_distant(task.node))
-    );
+    for (machine, tasks) in [(0, 2), (1, 1)] {
+        let seen = view(&mut world, machine);
+        assert_eq!(seen.tasks.len(), tasks);
+        assert!(
+            seen.tasks
+                .values()
+                .all(|task| (task.clients == Clients::OfService) != seen.is_distant(task.node))
+        );
+    }
     assert!(
         move_to(&mut world, 1, "Shop 2")
             .unwrap_err()

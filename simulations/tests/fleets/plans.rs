@@ -9,7 +9,9 @@ const GB_A_MONTH: f64 = 1e9 / (30.0 * 86_400.0);
 const IDLE: &str = "warm_up = '5 min'\nduration = '10 min'";
 
 fn measured(plan: &str) -> BTreeMap<String, f64> {
-    let text = format!("title = ''\nmeasure = ['stability', 'availability', 'traffic']\n{plan}");
+    let text = format!(
+        "title = ''\nmeasure = ['stability', 'availability', 'traffic', 'dissemination']\n{plan}"
+    );
     experiment::run(&PlanText::parse(&text).unwrap().1, 1)
         .unwrap()
         .measures
@@ -96,4 +98,34 @@ fn mistakes_that_would_start_no_task_are_errors() {
             .unwrap_err();
         assert!(error.contains(words), "{error}");
     }
+}
+
+#[test]
+fn a_shop_pays_only_for_its_own_news() {
+    let (text, _) = PlanText::parse(include_str!("../../plans/fleet-busy.toml")).unwrap();
+    let [few, more] = [3, 12].map(|shops| {
+        let plan = text.with(&[("zones.0.count".into(), shops.into())]).unwrap();
+        BTreeMap::from_iter(experiment::run(&plan, 1).unwrap().measures)["median_uplink_bytes_per_node_and_s"]
+    });
+    assert!(more < 0.2 * GB_A_MONTH && more < 1.2 * few, "{few} {more}");
+}
+
+#[test]
+fn a_rollout_takes_longer_with_more_shops() {
+    let [few, more] = [3, 9].map(|shops| measured(&format!("duration = '2 min'
+        services = [{{ name = 'till', replicas = 1, labels = {{ 'shoal.per' = 'zone' }}, updates = [{{ at = '30 s' }}] }}]\n{}", layout(shops, ""))));
+    assert!(
+        more["order_runs_s_mean"] < 5.0 && few["rollout_s_mean"] + 5.0 < more["rollout_s_mean"],
+        "{few:?} {more:?}"
+    );
+}
+
+#[test]
+fn a_global_service_that_crashes_in_one_shop_costs_the_others_little() {
+    let found = measured(&format!("{IDLE}
+        services = [{{ name = 'broken', tasks = 'crash', constraints = ['node.labels.shoal.zone==shop-1'] }}]\n{}", layout(4, "")));
+    assert!(
+        found["median_uplink_bytes_per_node_and_s"] < 0.1 * GB_A_MONTH,
+        "{found:?}"
+    );
 }
