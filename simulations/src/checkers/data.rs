@@ -3,10 +3,7 @@
 //!
 //! Why: an app has told its users that these writes are safe.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use shoal_membership::NodeId;
 use shoal_scheduler::task::TaskId;
@@ -23,6 +20,10 @@ struct Version {
     machine: usize,
     node: NodeId,
     writes: Vec<TaskId>,
+    /// When the volume came to this machine. If that was because of a lost entry: when it came to the one before.
+    since: Duration,
+    /// Whether this machine has created the volume.
+    is_first: bool,
     /// The node that has restored an older copy in its place.
     restorer: Option<NodeId>,
 }
@@ -44,8 +45,8 @@ pub(super) struct Data {
     missed_at: BTreeMap<usize, Duration>,
     /// When each machine has got the restored volume to which it has not written yet.
     restored_at: BTreeMap<(usize, String), Duration>,
-    /// Machines that have lost entries.
-    forgetful: BTreeSet<usize>,
+    /// When each machine last lost entries.
+    forgot_at: BTreeMap<usize, Duration>,
     looks_at: Duration,
 }
 
@@ -65,9 +66,9 @@ impl Checker for Data {
         "no acknowledged data is dropped while a reachable machine has it"
     }
 
-    fn heard(&mut self, _: &World, happening: &Happening) {
+    fn heard(&mut self, world: &World, happening: &Happening) {
         if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
-            self.forgetful.insert(*machine);
+            self.forgot_at.insert(*machine, world.now());
         }
     }
 
@@ -160,6 +161,8 @@ impl Data {
                     machine: to,
                     node: world.machines[to].id(),
                     writes: left.writes.clone(),
+                    since: world.now(),
+                    is_first: false,
                     restorer: None,
                 };
             }
@@ -199,20 +202,24 @@ impl Data {
             (volume.to_owned(), own.area(&task.spec).map(str::to_owned)),
             &own.contents[volume].writes,
         );
-        if self
-            .latest
-            .get(&key)
-            .is_some_and(|last| last.machine == machine && last.writes == *writes)
-        {
+        let own_last = self.latest.get(&key).filter(|last| last.machine == machine);
+        if own_last.is_some_and(|last| last.writes == *writes) {
             return Ok(());
         }
+        let since = own_last.map_or(world.now(), |last| last.since);
+        let is_first = own_last
+            .map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
+                last.is_first
+            });
         let restored_at = self.restored_at.remove(&(machine, volume.to_owned()));
         let Some(mut last) = self.latest.insert(
-            key,
+            key.clone(),
             Version {
                 machine,
                 node: own.id(),
                 writes: writes.clone(),
+                since,
+                is_first,
                 restorer: None,
             },
         ) else {
@@ -241,12 +248,28 @@ impl Data {
             && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);
         let is_forgotten = [machine, last.machine]
             .iter()
-            .any(|one| self.forgetful.contains(one));
-        if audit.exempts(
-            Exemption::HomeGone,
-            last.is_destroyed(world) || own.is_condemned || may_restore,
-        ) || audit.exempts(Exemption::HomeForgotten, is_forgotten)
+            .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
+        let is_race = is_first
+            && last.is_first
+            && last.machine != machine
+            && world.now() < last.since + FOUND_WITHIN
+            && [machine, last.machine].iter().any(|one| {
+                self.missed_at
+                    .get(one)
+                    .is_some_and(|at| *at + FOUND_WITHIN >= world.now())
+            });
+        let is_gone = last.is_destroyed(world) || own.is_condemned || may_restore;
+        if audit.exempts(Exemption::HomeGone, is_gone)
+            || audit.exempts(Exemption::HomeForgotten, is_forgotten)
+            || audit.exempts(Exemption::FirstDataApart, is_race)
         {
+            if let Some(new) = self
+                .latest
+                .get_mut(&key)
+                .filter(|_| !is_gone && is_forgotten)
+            {
+                new.since = last.since;
+            }
             last.restorer = (may_restore && !is_forgotten).then(|| own.id());
             self.replaced.push((volume.to_owned(), last));
             return Ok(());
