@@ -91,7 +91,12 @@ impl Checker for Updates {
             });
             let down = down.filter(is_known).filter(is_wanted);
             let down = down.filter(|(slot, _)| !is_hostile_slot(**slot));
-            let down: Vec<Slot> = down.map(|(slot, _)| *slot).collect();
+            let is_apart = |by: usize| {
+                let mut others = world.machines[by].peer.iter();
+                (world.links.is_cut(by, machine) || world.links.is_cut(machine, by))
+                    && others.any(|other| other.template_of(service) != peer.template_of(service))
+            };
+            let (down, by): (Vec<Slot>, Vec<usize>) = down.map(|(slot, by)| (*slot, *by)).unzip();
             let peers = world
                 .machines
                 .iter()
@@ -101,7 +106,13 @@ impl Checker for Updates {
             let limit = limits
                 .map(|limit| if limit == 0 { u64::MAX } else { limit })
                 .max();
-            if limit.is_some_and(|limit| down.len() as u64 > limit) {
+            let exceeds = |slots: usize| limit.is_some_and(|limit| slots as u64 > limit);
+            let near = by.into_iter().filter(|by| !is_apart(*by));
+            if exceeds(down.len())
+                && !world
+                    .audit
+                    .exempts(Exemption::CutUnnoticed, !exceeds(near.count()))
+            {
                 return Err(format!(
                     "an update has stopped {} slots of {service}, the last on n{}: {down:?}",
                     down.len(),
@@ -207,7 +218,16 @@ fn runs_elsewhere(peer: &Peer, task: &TaskReport) -> bool {
     };
     let mut others = peer.roster().filter(|node| *node != peer.me());
     others.any(|node| {
-        let record = peer.observed().get(&node, Topic::TASKS);
+        let whole = peer
+            .observed()
+            .get(&node, Topic::ZONE_TASKS)
+            .filter(|_| peer.follows(peer.zone_of(&node)));
+        let record = peer
+            .observed()
+            .get(&node, Topic::TASKS)
+            .into_iter()
+            .chain(whole)
+            .max_by_key(|one| one.incarnation);
         let record = record.filter(|_| peer.sees_alive(&node));
         let tasks = record.and_then(|one| codec::decode_known::<TaskReport>(&one.body).ok());
         tasks.is_some_and(|tasks| tasks.iter().any(is_copy))
