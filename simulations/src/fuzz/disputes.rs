@@ -4,10 +4,13 @@
 //! endorses one of the two. But the first phase of a run may have demoted all other nodes.
 
 use shoal_membership::NodeId;
-use shoal_scheduler::{registry::Trust, spec::NodeSpec};
+use shoal_scheduler::{
+    registry::{Entry, Key, Registry, Trust},
+    spec::NodeSpec,
+};
 
 use super::{Run, Violation, roles::change_role};
-use crate::{World, audit::Exemption};
+use crate::{World, audit::Exemption, world::observing::needs_entry};
 
 impl Run<'_> {
     /// Whether the registries differ, and only workers are left. They refuse each other's orders, so a person needs a new cluster.
@@ -15,7 +18,8 @@ impl Run<'_> {
         let (world, running) = (&self.world, self.world.running());
         let is_stuck = violation.rule == "nodes agree on members and registry"
             && world.all_see(&running, &running)
-            && !running.iter().any(|one| world.accepts_orders(*one));
+            && !running.iter().any(|one| world.accepts_orders(*one))
+            && differ_only_in_refused_writes(world);
         world.audit.exempts(Exemption::WorkersDisagree, is_stuck)
     }
 
@@ -37,6 +41,29 @@ impl Run<'_> {
             self.world.order(by, order);
         }
     }
+}
+
+/// Whether each entry in which two nodes differ has a write whose author is demoted or removed for the other node.
+fn differ_only_in_refused_writes(world: &World) -> bool {
+    let peers = || world.machines.iter().filter_map(|one| one.peer.as_ref());
+    let refuses = |by: &Registry, other: &Registry, key: &Key| {
+        let writes = other.entry(key).map(Entry::siblings).unwrap_or_default();
+        let mut authors = writes.iter().map(|signed| signed.write.author.node);
+        authors.any(|author| by.trust().is_demoted(&author) || by.trust().is_revoked(&author))
+    };
+    peers().all(|one| {
+        let ours = one.registry();
+        ours.entries().all(|(key, entry)| {
+            let mut others =
+                peers().filter(|other| needs_entry(one, key) && needs_entry(other, key));
+            others.all(|other| {
+                let theirs = other.registry();
+                theirs.entry(key).map(|found| found.leaf(key)) == Some(entry.leaf(key))
+                    || refuses(theirs, ours, key)
+                    || refuses(ours, theirs, key)
+            })
+        })
+    })
 }
 
 /// Finds a manager that knows of the removal of a running machine, while that machine knows of the manager's demotion.
