@@ -1,6 +1,7 @@
 //! Real agents in shops behind NAT and slow uplinks: idle traffic, outages, and a failover in a shop that is cut off.
 //!
-//! Options: `--shops N` (12), `--minutes N` (10), `--cone` (else symmetric NAT), `--no-zones` (only the traffic then).
+//! Options: `--shops N` (12), `--minutes N` (10), `--cone` (else symmetric NAT), `--no-zones` (only the traffic then),
+//! `--busy` (only the traffic, beside a crash loop, jobs and watchers), `--orders N` (only their time), `--loss PERCENT` (2).
 
 #![allow(clippy::print_stdout, reason = "it prints its results")]
 
@@ -51,7 +52,7 @@ fn uplink(lab: &Lab, shop: usize, action: &str) -> String {
         .to_owned()
 }
 
-/// The round trips to the head office take 80 to 300 ms.
+/// The round trips to the head office take from 80 ms for the first shop to 300 ms for the last.
 fn slow_down(lab: &Lab, shop: usize, shops: usize) {
     let names = ["a", "b"].map(|end| format!("t{}{end}{shop}", std::process::id()));
     let [one, other] = names.each_ref().map(|name| {
@@ -64,9 +65,10 @@ fn slow_down(lab: &Lab, shop: usize, shops: usize) {
                 .expect("a device"),
         )
     });
-    let delay = Duration::from_millis((40 + 110 * (shop - 1) / (shops - 1).max(1)) as u64);
-    line::carry(one.clone(), other.clone(), delay, 2 * shop);
-    line::carry(other, one, delay, 2 * shop + 1);
+    let delay = Duration::from_millis((150 - 110 * (shops - shop) / (shops - 1).max(1)) as u64);
+    let loss = option("--loss").unwrap_or(2);
+    line::carry(one.clone(), other.clone(), delay, loss, 2 * shop);
+    line::carry(other, one, delay, loss, 2 * shop + 1);
     lab.run(&["line", &shop.to_string(), &names[0], &names[1]])
         .ok();
 }
@@ -86,18 +88,14 @@ fn main() {
     (1..=shops).for_each(|shop| slow_down(&lab, shop, shops));
     lab.run(&["agent", "1"]).ok();
     wait_for(&lab, 1, "shoal node ls | grep -c Ready", "1");
-    let token = sh(&lab, 1, &format!("shoal token create --uses {machines}"));
     for machine in 2..=machines {
-        let (number, zone) = (
-            machine.to_string(),
-            format!("--zone=shop-{}", (machine + 1) / 3),
-        );
-        lab.run(&Vec::from_iter(
-            ["agent", &number, "--join", &token]
-                .into_iter()
-                .chain((!has("--no-zones")).then_some(&*zone)),
-        ))
-        .ok();
+        let terms = match has("--no-zones") {
+            true => String::new(),
+            false => format!("--worker --zone shop-{}", (machine + 1) / 3),
+        };
+        let token = sh(&lab, 1, &format!("shoal token create {terms}"));
+        lab.run(&["agent", &machine.to_string(), "--join", &token])
+            .ok();
     }
     wait_for(
         &lab,
@@ -105,8 +103,11 @@ fn main() {
         "shoal node ls | grep -c Ready",
         &machines.to_string(),
     );
+    if let Some(orders) = option("--orders") {
+        return time_orders(&lab, orders);
+    }
     if !has("--no-zones") {
-        sh(&lab, 1, "shoal node demote m2 m3 m4; echo 1234 | shoal secret create pin -
+        sh(&lab, 1, "echo 1234 | shoal secret create pin -
             shoal service create -d --name till --label shoal.per=zone --constraint node.hostname!=m1 --secret pin scratch sleep 100000");
         wait_for(
             &lab,
@@ -115,18 +116,66 @@ fn main() {
             &format!("{shops}/{shops}"),
         );
     }
+    if has("--busy") {
+        return measure_busy(&lab, shops, time);
+    }
     sleep(time / 5);
-    measure_idle(&lab, shops, time);
+    measure_traffic(&lab, 1..=shops, time);
     if !has("--no-zones") {
         cut_uplinks(&lab, shops, time);
         fail_over(&lab);
     }
 }
 
-fn measure_idle(lab: &Lab, shops: usize, time: Duration) {
+/// The time from an order at the head office until all boxes know it.
+fn time_orders(lab: &Lab, orders: u32) {
+    sleep(MINUTE);
+    let mut times = Vec::from_iter((0..orders).map(|number| {
+        sleep(Duration::from_secs(2));
+        let spec = serde_json::json!({"Name": format!("s{number}"), "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["true"]}}, "Mode": {"Replicated": {"Replicas": 0}}});
+        let (office, began) = (lab.api(1), Instant::now());
+        std::thread::spawn(move || office.request("POST", "/services/create", Some(&spec)));
+        for machine in 2..=lab.size() {
+            while !matches!(lab.api(machine).request("GET", &format!("/services/s{number}"), None), Ok((200, _))) {
+                assert!(began.elapsed() < PATIENCE, "order {number} is lost");
+                sleep(Duration::from_millis(5));
+            }
+        }
+        began.elapsed()
+    }));
+    times.sort();
+    let [median, late] = [50, 90].map(|share| times[times.len() * share / 100]);
+    println!(
+        "an order is known to all: mean {:.0?}, median {median:.0?}, 90 % {late:.0?}",
+        times.iter().sum::<Duration>() / orders
+    );
+}
+
+/// A task crashes in shop 1. The watchers send the requests of the page and of Prometheus.
+fn measure_busy(lab: &Lab, shops: usize, time: Duration) {
+    sh(lab, 1, &format!("cd /srv; create='shoal service create -d --label shoal.per=zone'; get='curl -sN --unix-socket /run/shoal/shoal.sock http://shoal/shoal/v1'
+        $create --name broken --constraint node.labels.shoal.zone==shop-1 scratch false
+        $create --name report --constraint node.hostname!=m1 --mode replicated-job --label 'shoal.schedule=*/5 * * * *' scratch true
+        timeout {0} $get/overview/events >page 2>&1 &
+        timeout {0} sh -c \"while sleep 15; do $get/metrics; done\" >metrics 2>&1 &", 2 * time.as_secs()));
+    sleep(time / 5);
+    measure_traffic(lab, 2..=shops, time);
+    println!(
+        "{}",
+        sh(
+            lab,
+            1,
+            "cd /srv; echo $(grep -c ^data: page) overviews, $(grep -c '^shoal_zone_up.*default' metrics) scrapes, $(shoal service ps report | grep -c 'Complete .* ago') runs; shoal why broken | grep restart"
+        )
+    );
+}
+
+fn measure_traffic(lab: &Lab, shops: std::ops::RangeInclusive<usize>, time: Duration) {
     let bytes = || {
         Vec::from_iter(
-            (1..=shops).map(|shop| uplink(lab, shop, "bytes").parse::<f64>().expect("a number")),
+            shops
+                .clone()
+                .map(|shop| uplink(lab, shop, "bytes").parse::<f64>().expect("a number")),
         )
     };
     let deaths = || {
@@ -143,11 +192,11 @@ fn measure_idle(lab: &Lab, shops: usize, time: Duration) {
             .map(|(after, before)| (after - before) / 3.0 / time.as_secs_f64()),
     );
     for (what, rate) in [
-        ("mean", rates.iter().sum::<f64>() / shops as f64),
+        ("mean", rates.iter().sum::<f64>() / rates.len() as f64),
         ("worst shop", rates.iter().copied().fold(0.0, f64::max)),
     ] {
         println!(
-            "idle uplink, {what}: {rate:.0} B/s, or {:.2} GB a month, for each box",
+            "uplink, {what}: {rate:.0} B/s, or {:.2} GB a month, for each box",
             rate * 30.0 * 86_400.0 / 1e9
         );
     }

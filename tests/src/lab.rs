@@ -161,6 +161,12 @@ impl Lab {
         )
     }
 
+    /// The API of a machine's agent.
+    #[must_use]
+    pub fn api(&self, machine: usize) -> crate::Api {
+        crate::Api(self.socket(machine).trim_start_matches("unix:").into())
+    }
+
     /// The number of machines.
     #[must_use]
     pub fn size(&self) -> usize {

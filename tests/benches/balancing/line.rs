@@ -1,4 +1,4 @@
-//! One direction of a slow line that loses 2 % of its packets.
+//! One direction of a slow line that loses packets.
 
 use std::{
     sync::{Arc, mpsc},
@@ -8,9 +8,13 @@ use std::{
 
 use tun_rs::SyncDevice;
 
-const ONE_LOST_IN: u16 = 50;
-
-pub(crate) fn carry(input: Arc<SyncDevice>, output: Arc<SyncDevice>, delay: Duration, seed: usize) {
+pub(crate) fn carry(
+    input: Arc<SyncDevice>,
+    output: Arc<SyncDevice>,
+    delay: Duration,
+    lost_percent: u16,
+    seed: usize,
+) {
     let (sender, queue) = mpsc::channel();
     thread::spawn(move || {
         let (mut dice, mut roll, mut packet) = (
@@ -22,7 +26,7 @@ pub(crate) fn carry(input: Arc<SyncDevice>, output: Arc<SyncDevice>, delay: Dura
         );
         while let Ok(size) = input.recv(&mut packet) {
             dice.fill(&mut roll);
-            if u16::from_le_bytes(roll) % ONE_LOST_IN != 0 {
+            if u16::from_le_bytes(roll) % 100 >= lost_percent {
                 sender
                     .send((Instant::now() + delay, packet[..size].to_vec()))
                     .expect("the other thread runs");

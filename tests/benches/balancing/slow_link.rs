@@ -26,7 +26,7 @@ pub(crate) fn insert(lab: &Lab) {
         )
     });
     for (from, to) in [(1, 2), (2, 1)] {
-        crate::line::carry(ends[from - 1].clone(), ends[to - 1].clone(), DELAY, from);
+        crate::line::carry(ends[from - 1].clone(), ends[to - 1].clone(), DELAY, 2, from);
         sh(
             lab,
             from,

@@ -59,7 +59,7 @@ fn nodes_without_a_cluster_and_nodes_that_join_or_leave_answer_as_in_swarm() {
                 .is_some_and(|token| token != "SWMTKN-1-bad")
             {
                 let swarm = cluster[0][0].get("/swarm").expect("a cluster");
-                request["JoinToken"] = swarm["JoinTokens"]["Worker"].clone();
+                request["JoinToken"] = swarm["JoinTokens"]["Manager"].clone();
             }
         }
         let (status, body) = node

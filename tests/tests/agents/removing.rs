@@ -234,7 +234,7 @@ fn a_node_that_leaves_hands_its_tasks_over_and_can_join_as_a_new_node() {
     assert_eq!(cluster[2].wait_end(SOON), 0);
     cluster[2].launch(&[]);
     expect_inactive(&cluster, 2);
-    let token = cluster[0].get("/swarm").unwrap()["JoinTokens"]["Worker"].clone();
+    let token = cluster[0].get("/swarm").unwrap()["JoinTokens"]["Manager"].clone();
     let join = json!({ "JoinToken": token, "RemoteAddrs": [cluster[1].listen.to_string()] });
     let joined = cluster[2].request("POST", "/swarm/join", Some(&join));
     assert_eq!(joined.unwrap(), (200, Value::Null));

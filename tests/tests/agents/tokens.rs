@@ -54,8 +54,10 @@ fn standing_tokens_are_listed_and_end_when_people_remove_them_or_a_node() {
         .filter(|one| one.1)
         .map(|one| &one.0)
         .collect();
-    assert_eq!(standing_ones.len(), 1, "{tokens:?}");
-    cluster[0].shoal(&["token", "rm", standing_ones[0]]).ok();
+    assert_eq!(standing_ones.len(), 2, "{tokens:?}");
+    for id in standing_ones {
+        cluster[0].shoal(&["token", "rm", id]).ok();
+    }
     within(SOON, "another standing token", || {
         let next = standing(&cluster[0]);
         (next != first).then_some(()).ok_or(next)
@@ -73,8 +75,8 @@ fn standing_tokens_are_listed_and_end_when_people_remove_them_or_a_node() {
         removed.checked().map(drop)
     });
     let left = listed(&cluster[0]);
-    // Three tokens are gone: the standing token, the one that n3 created, and the one with which n3 joined.
-    assert_eq!(left.len(), before - 3, "{left:?}");
+    // Four tokens are gone: both standing tokens, the one that n3 created, and the one with which n3 joined.
+    assert_eq!(left.len(), before - 4, "{left:?}");
     assert!(left.iter().all(|(_, is_standing)| !is_standing), "{left:?}");
     for token in [&of_first, &of_third] {
         let at = cluster.add_node();

@@ -122,15 +122,29 @@ fn a_setting_that_an_earlier_version_would_ignore_and_that_version_exclude_each_
 }
 
 #[test]
-fn an_earlier_version_joins_with_dockers_token_for_workers() {
+fn an_earlier_version_joins_with_dockers_tokens_only_as_a_manager() {
     let Some(earlier) = earlier_binary() else {
         return;
     };
     let mut cluster = Cluster::of(1);
     let swarm = cluster[0].get("/swarm").unwrap();
     let old = cluster.add_node();
-    cluster[old].binary = earlier;
-    cluster[old].start(&["--join", swarm["JoinTokens"]["Worker"].as_str().unwrap()]);
+    cluster[old].binary.clone_from(&earlier);
+    let join_as = |role| ["--join", swarm["JoinTokens"][role].as_str().unwrap()];
+    cluster[old]
+        .run_to_end(std::time::Duration::from_secs(60), &join_as("Worker"))
+        .refused(&["too old"]);
+    cluster[old].start(&join_as("Manager"));
+    cluster.wait_until_all_ready();
+    cluster.wait_until_in_sync(std::time::Duration::from_secs(60));
+    let swarm = cluster[0].get("/swarm").unwrap();
+    let (token, next) = (
+        swarm["JoinTokens"]["Worker"].as_str().unwrap(),
+        cluster.add_node(),
+    );
+    assert!(token.contains("ThisTokenMakesAManager"), "{token}");
+    cluster[next].binary = earlier;
+    cluster[next].start(&["--join", token]);
     cluster.wait_until_all_ready();
 }
 

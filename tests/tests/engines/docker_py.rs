@@ -31,7 +31,7 @@ const NOT_PASSED: [(&str, &str); 5] = [
     ),
     (
         "api_swarm_test::test_update_swarm",
-        "one join token serves for workers and managers, so both change when one is rotated",
+        "a rotation ends the join tokens for workers and for managers",
     ),
 ];
 

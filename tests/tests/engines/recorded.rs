@@ -281,15 +281,8 @@ fn recorded_requests_get_the_same_statuses_and_fields_as_from_swarm() {
         let request = request(&ids, exchange);
         let method = exchange["method"].as_str().unwrap_or_default();
         let status = exchange["status"].as_u64().unwrap_or_default();
-        let (got, body) = loop {
-            let sent_to = target(&ids, exchange, &ask);
-            let (got, body) = lab.ask(1, method, &sent_to, request.as_deref());
-            // As in Swarm, the end of an update changes the service's version. That may happen just after it was read.
-            let is_late = body["message"].to_string().contains("out of sequence");
-            if !is_late || target(&ids, exchange, &ask) == sent_to {
-                break (got, body);
-            }
-        };
+        let sent_to = target(&ids, exchange, &ask);
+        let (got, body) = lab.ask(1, method, &sent_to, request.as_deref());
         let mut found = BTreeSet::new();
         if u64::from(got) != status {
             found.insert(format!("status {got}, not {status}: {}", body["message"]));

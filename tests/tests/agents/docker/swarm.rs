@@ -20,7 +20,7 @@ fn flags_apply_to_the_cluster_and_its_nodes() {
     let cluster = Cluster::of(2);
     let run = |line: &str| run(&cluster, line);
     let token = run("swarm join-token -q worker");
-    assert!(token.contains("ThisTokenMakesAManager"), "{token}");
+    assert_ne!(token, run("swarm join-token -q manager"));
     let other = run("swarm join-token -q --rotate worker");
     assert!(other.starts_with("SHOAL-2-") && other != token, "{other}");
     run("swarm update --task-history-limit 2");
@@ -128,6 +128,9 @@ fn nodes_leave_a_cluster_and_make_and_join_a_new_one() {
         "node ls --filter name=n2 --format {{.Hostname}}={{.Availability}}",
         "n2=Pause",
     );
+    // As with Swarm, `info` on a worker lacks the cluster's settings.
+    shows("info --format {{.Swarm.ControlAvailable}}", "false");
+    run(0, "node promote n2");
     shows(
         "info --format {{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}",
         "3",

@@ -20,11 +20,6 @@ fn runs(app: &App<'_>, machine: usize, version: &str) {
         "docker exec $(docker ps -qf name=shop) cat /v",
         version,
     );
-    // As on Swarm, the end of an update changes the service's version, and would make the next update "out of sequence".
-    app.soon(
-        "shoal service inspect shop | grep -E 'State.*(updating|rollback_started)' | wc -l",
-        "0",
-    );
 }
 
 #[test]

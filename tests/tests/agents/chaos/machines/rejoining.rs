@@ -50,7 +50,7 @@ impl Machines {
         let mut others = ALL.into_iter().filter(|one| *one != node);
         let member = others.find(|one| self.is_well(*one));
         let member = &self.cluster[member.ok_or("all other nodes have a fault")?];
-        let token = member.get("/swarm")?["JoinTokens"]["Worker"].clone();
+        let token = member.get("/swarm")?["JoinTokens"]["Manager"].clone();
         let address = member.advertise.map(|address| address.to_string());
         let join = json!({ "JoinToken": token, "RemoteAddrs": [address] });
         match self.cluster[node].request("POST", "/swarm/join", Some(&join))? {
