@@ -25,6 +25,8 @@ use nix::{
 use shoal_host::wall_time;
 use shoal_runtime::docker::SINGLE_FILE;
 
+use crate::digest::Digest;
+
 /// This much space must stay free after a copy, in bytes. The agent and the engine need it.
 pub(super) const SPARE_BYTES: u64 = 64 << 20;
 /// Times of files may be this much earlier than the clock, because file systems round them.
@@ -256,8 +258,7 @@ pub(super) struct Checkpoint {
     /// The folders, links and special files that may have changed since the earlier checkpoint, in the form of the list
     /// of files. The name of a folder ends with a slash.
     pub(super) other_changes: Vec<u8>,
-    /// A hash of the names, sizes, owners, modes and times. An exact copy has the same.
-    pub(super) digest: u64,
+    pub(super) digest: Digest,
 }
 
 impl Checkpoint {
@@ -282,13 +283,13 @@ impl Checkpoint {
             .filter(|earlier| earlier.top == top);
         let since = earlier.map_or(0, |earlier| earlier.wall.saturating_sub(ROUNDING).as_secs());
         let mut changed = earlier.map(|_| Vec::new());
-        let (mut other_changes, mut digest) = (Vec::new(), 0u64);
+        let (mut other_changes, mut digest) = (Vec::new(), Digest::new());
         if changed_at(&root) >= since {
             other_changes.extend(b"./\0");
         }
         walk(folder, |path, metadata, is_in_new_folder| {
             let is_recent = changed_at(metadata) >= since;
-            digest = digest.wrapping_add(hash_of_entry(path, metadata));
+            digest.add(path, metadata);
             changed.take_if(|_| other_changes.len() > CHANGED_BYTES_MAX);
             if changed.is_some() && !metadata.is_file() && (is_recent || is_in_new_folder) {
                 let end: &[u8] = if metadata.is_dir() { b"/\0" } else { b"\0" };
@@ -327,17 +328,6 @@ impl Checkpoint {
             changed,
         ))
     }
-}
-
-fn hash_of_entry(path: &Path, found: &Metadata) -> u64 {
-    let size = if found.is_dir() { 0 } else { found.size() };
-    let state = (
-        path.as_os_str(),
-        size,
-        [found.mode(), found.uid(), found.gid()],
-        [found.mtime(), found.mtime_nsec()],
-    );
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(state)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod backups;
 pub mod calls;
 mod care;
 mod carrier;
+mod digest;
 mod disks;
 mod doing_jobs;
 mod edits;

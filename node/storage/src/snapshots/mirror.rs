@@ -7,6 +7,7 @@ use std::{
     ffi::OsStr,
     fs::{self, DirBuilder},
     io,
+    ops::Range,
     os::unix::{
         ffi::OsStrExt,
         fs::{DirBuilderExt, MetadataExt},
@@ -14,13 +15,15 @@ use std::{
     path::{Path, PathBuf},
     process::Stdio,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use shoal_host::wall_time;
 use shoal_runtime::docker::SINGLE_FILE;
 use tokio::{io::AsyncWriteExt, process::Command};
 
 use crate::{
+    digest::Digest,
     files,
     files::Checkpoint,
     rsync::{CONFINED, EXACT, PARTIAL, Process, VANISHED, first_errors},
@@ -33,6 +36,8 @@ const RESERVE_BYTES_MAX: u64 = 20 << 30;
 const RESERVE_INODES: u64 = 100_000;
 /// After a pass that copied for less than this time, the one in the pause will be short, too.
 const SHORT: Duration = Duration::from_secs(2);
+/// The time that the kernel gives a file may be this much behind the clock.
+const KERNEL_TICK_MAX: Duration = Duration::from_millis(10);
 const PASSES_MAX: usize = 4;
 const LISTED: [&str; 4] = [
     "--from0",
@@ -54,6 +59,13 @@ pub(crate) fn has_room(folder: &Path, bytes: u64, entries: u64) -> bool {
                 > u128::from(entries) + u128::from(RESERVE_INODES) / share;
         has_inodes && free > u128::from(bytes) + (size / 5).min(RESERVE_BYTES_MAX.into()) / share
     })
+}
+
+/// What a volume had while its tasks were paused.
+#[derive(Clone)]
+pub(super) struct Expected {
+    digest: Digest,
+    pause: Range<SystemTime>,
 }
 
 /// The mirror of one volume.
@@ -98,26 +110,49 @@ impl Mirror {
             .ok_or_else(|| io::Error::other("rsync can't copy some files"))
     }
 
-    /// Makes the mirror exact, while the tasks are paused. Returns the digest that it must have. The earlier checkpoint
-    /// stays, because only a checkpoint with a flush notices later writes through a memory map.
-    pub(super) async fn finish(&self) -> io::Result<u64> {
+    /// Makes the mirror exact, while the tasks are paused. The earlier checkpoint stays, because only a checkpoint with a
+    /// flush notices later writes through a memory map.
+    pub(super) async fn finish(&self) -> io::Result<Expected> {
+        let began = UNIX_EPOCH + wall_time::now();
+        tokio::time::sleep(KERNEL_TICK_MAX).await;
         let (checkpoint, changed) = self.changes(false).await?;
-        self.copy(&checkpoint, changed)
-            .await
-            .map(|()| checkpoint.digest)
+        self.copy(&checkpoint, changed).await?;
+        Ok(Expected {
+            digest: checkpoint.digest,
+            pause: began..UNIX_EPOCH + wall_time::now(),
+        })
     }
 
-    pub(super) async fn verify(&self, digest: u64) -> io::Result<()> {
-        let folder = self.folder.clone();
-        match files::blocking(move || Checkpoint::take(&folder, None, false))
-            .await?
-            .0
-            .digest
-            == digest
-        {
-            true => Ok(()),
-            false => Err(io::Error::other("the mirror differs from the volume")),
-        }
+    /// Compares the mirror with what the volume had. A pause holds only the tasks still, so this leaves out the folders in
+    /// which another program has written during the pause. No other kind of pause could copy them exactly.
+    pub(super) async fn verify(&self, expected: Expected) -> io::Result<()> {
+        let (folder, mut digest) = (self.folder.clone(), Digest::new());
+        files::blocking(move || {
+            let is_new = |found: &fs::Metadata| {
+                found
+                    .modified()
+                    .is_ok_and(|at| expected.pause.contains(&at))
+            };
+            if is_new(&fs::metadata(&folder)?) {
+                digest.leave_out(Path::new(""));
+            }
+            files::walk(&folder, |path, found, _| {
+                digest.add(path, found);
+                if is_new(found) {
+                    let folders = path
+                        .parent()
+                        .into_iter()
+                        .chain(found.is_dir().then_some(path));
+                    folders.for_each(|folder| digest.leave_out(folder));
+                }
+                Ok(false)
+            })?;
+            match digest.agrees_with(&expected.digest) {
+                true => Ok(()),
+                false => Err(io::Error::other("the mirror differs from the volume")),
+            }
+        })
+        .await
     }
 
     async fn changes(&self, has_writers: bool) -> io::Result<(Checkpoint, Option<Vec<u8>>)> {

@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    os::unix::fs::MetadataExt,
     path::PathBuf,
     time::{Duration, Instant},
 };
@@ -94,7 +95,17 @@ impl ReservedVolumes<'_> {
                 .map(|(source, folder)| Mirror::new(source, folder))
                 .collect();
         }
+        let inodes = self.inodes();
         let updated = self.update(&mut known.mirrors, limit).await;
+        // A restore that moves the files is no fault of the mirrors.
+        if updated.is_err()
+            && (inodes.contains(&None)
+                || inodes != self.inodes()
+                || matches!(self.are_in_place().await, Ok(false)))
+        {
+            locked(&shared.mirrors).remove(&names);
+            return Err(restarted());
+        }
         known = match &updated {
             Ok(_) => Mirrors {
                 bytes: Some(now.bytes),
@@ -115,6 +126,14 @@ impl ReservedVolumes<'_> {
             .ok()
             .transpose()?
             .map(|()| names.into_iter().zip(folders).collect()))
+    }
+
+    /// The inode of each volume's folder, if that exists.
+    fn inodes(&self) -> Vec<Option<u64>> {
+        let folders = self.volumes.iter();
+        folders
+            .map(|(_, folder)| Some(folder.metadata().ok()?.ino()))
+            .collect()
     }
 
     /// The outer error is a fault of the mirrors. The inner one would also happen without them.

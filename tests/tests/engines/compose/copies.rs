@@ -211,13 +211,16 @@ fn a_damaged_copy_is_marked_and_made_again_although_its_files_have_not_changed()
     app.sh("c down -v");
 }
 
-/// Writes through a memory map whose page is dirty already, which changes no time of the file.
+/// Writes through a memory map whose page is dirty already, which changes no time of the file. Also writes to
+/// another file during each pause.
 const MAPPED: &str = "
 import mmap, os, time
 memory = mmap.mmap(os.open('data/mapped', os.O_RDWR), 0)
 for digit in '123456789':
     memory[0] = ord(digit)
-    time.sleep(2)";
+    for _ in range(400):
+        os.utime('data/two')
+        time.sleep(0.005)";
 
 #[test]
 fn many_files_need_one_pause_for_two_copies_and_no_change_is_missed() {
@@ -245,7 +248,12 @@ fn many_files_need_one_pause_for_two_copies_and_no_change_is_missed() {
         "diff -r --no-dereference data data.replaced-1 && echo same",
         "same",
     );
-    assert!(!app.lab.agent_log(1).contains("can't use the mirror"));
+    let log = app.lab.agent_log(1);
+    assert_eq!(
+        log.lines()
+            .find(|line| line.contains("can't use the mirror")),
+        None
+    );
     app.sh("c down -v");
     app.soon("ls /var/lib/shoal/mirrors | wc -l", "0");
 }

@@ -36,13 +36,16 @@ fn sh(folder: &Path, script: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-#[tokio::test]
-async fn a_mirror_gets_each_kind_of_change() {
-    if !Command::new("unshare")
+fn can_mirror() -> bool {
+    Command::new("unshare")
         .args(["--mount", "rsync", "--version"])
         .output()
         .is_ok_and(|ran| ran.status.success())
-    {
+}
+
+#[tokio::test]
+async fn a_mirror_gets_each_kind_of_change() {
+    if !can_mirror() {
         return println!("skipped: mirrors need root and rsync");
     }
     let folders = CHANGES.map(|_| [(); 2].map(|()| tempfile::tempdir().unwrap()));
@@ -65,8 +68,33 @@ async fn a_mirror_gets_each_kind_of_change() {
             sh(source.path(), describe),
             "{change}"
         );
-        mirror.verify(digest).await.unwrap();
+        mirror.verify(digest.clone()).await.unwrap();
         sh(copy.path(), "rm twin");
         mirror.verify(digest).await.unwrap_err();
+    }
+}
+
+#[tokio::test]
+async fn a_write_of_another_program_during_the_pause_excuses_only_its_folder() {
+    if !can_mirror() {
+        return println!("skipped: mirrors need root and rsync");
+    }
+    for change in [
+        "echo 5 >>a/b/c/f",
+        "rm a/b/c/f",
+        "rm top",
+        "mkdir new; echo 5 >new/f",
+    ] {
+        let [source, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        sh(source.path(), FILL);
+        let mut mirror = Mirror::new(source.path().into(), copy.path().into());
+        mirror.catch_up().await.unwrap();
+        // The change comes after the first walk, and before the last copy.
+        let mut expected = mirror.finish().await.unwrap();
+        sh(source.path(), change);
+        expected.pause.end = mirror.finish().await.unwrap().pause.end;
+        mirror.verify(expected.clone()).await.expect(change);
+        sh(copy.path(), "chmod 700 d/b/c/f");
+        mirror.verify(expected).await.expect_err(change);
     }
 }
