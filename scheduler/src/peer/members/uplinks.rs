@@ -11,6 +11,7 @@ use std::{collections::BTreeSet, time::Duration};
 use rand::RngExt;
 use shoal_membership::NodeId;
 
+use super::vouching::{VOUCHERS_MAX, with_support};
 use crate::{
     gossip::{Heartbeat, Rumour, Signal, seal_message},
     observed::ZoneReport,
@@ -125,11 +126,12 @@ impl Linking {
                 .registry
                 .read(&Key::of(kind::NODE, node.to_string()))
         });
-        let writes = entries
-            .iter()
-            .flatten()
-            .map(|signed| signed.to_bytes())
-            .collect();
+        // A worker that has lost its store also needs the endorsement of what it wrote as a manager.
+        let writes = with_support(
+            &known.desired,
+            entries.into_iter().flatten().collect(),
+            VOUCHERS_MAX,
+        );
         out.effects.push_back(Effect::Rumour {
             to,
             bytes: seal_message(&Rumour {

@@ -104,7 +104,7 @@ pub(crate) fn proof_of_removal(desired: &Desired, node: NodeId) -> Vec<SignedByt
 
 /// These writes, with the endorsements, admissions and promotions that they depend on, at most `limit` in all. The other
 /// node may have heard that a signer was demoted, but not that it is a manager again.
-fn with_support(
+pub(super) fn with_support(
     desired: &Desired,
     mut next: Vec<std::sync::Arc<Signed>>,
     limit: usize,
