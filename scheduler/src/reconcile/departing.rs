@@ -5,7 +5,7 @@ use shoal_membership::{
     bugs::{self, PlantedBug},
 };
 
-use super::{DRAIN_LIMIT, Decision, Elsewhere, LocalTask, SETTLED_AFTER, Situation, SlotKey};
+use super::{DRAIN_LIMIT, Decision, Elsewhere, LocalTask, SETTLED_AFTER, Situation};
 use crate::task::TaskState;
 
 pub(super) fn decide(situation: &Situation<'_>, decision: &mut Decision) {
@@ -81,7 +81,7 @@ fn yields(
         return Some("its owner is another node");
     }
     let slot = task.slot_key();
-    let (why, to) = reason_to_yield(situation, &slot, owner)?;
+    let (why, to) = reason_to_yield(situation, task, owner)?;
     // No plan gives the slot back to a node that is drained or leaves, so such a node need not wait.
     let is_final = situation.drained_since.is_some() || situation.leaves_at.is_some();
     if is_final || was_needless(situation, task, to) {
@@ -123,9 +123,10 @@ fn was_needless(situation: &Situation<'_>, task: &LocalTask, other: &Elsewhere) 
 /// the owner's task is ready.
 fn reason_to_yield<'a>(
     situation: &'a Situation<'_>,
-    slot: &SlotKey,
+    task: &LocalTask,
     owner: &NodeId,
 ) -> Option<(&'static str, &'a Elsewhere)> {
+    let slot = &task.slot_key();
     let wanted = situation.services.get(&slot.0)?;
     let (spec, template) = wanted.target(slot);
     let others = situation.elsewhere.get(slot)?;
@@ -134,9 +135,12 @@ fn reason_to_yield<'a>(
         other.is_live() && (other.has_settled || is_far_enough)
     };
     let owners_task = others.iter().find(|other| {
+        // Of two outdated tasks, one is enough: their successor may wait for ever, as for a lost secret.
+        let is_as_good =
+            other.template == template || (task.report.template != template && other.has_settled);
         other.node == *owner
             && is_reliable(other, TaskState::Ready)
-            && (other.template == template || other.is_kept || wanted.is_closed(slot))
+            && (is_as_good || other.is_kept || wanted.is_closed(slot))
     });
     if let Some(other) = owners_task {
         let why = match other.has_settled {

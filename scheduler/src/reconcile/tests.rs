@@ -372,3 +372,14 @@ fn a_task_stops_once_the_reason_to_yield_its_slot_has_lasted() {
         assert!(world.stops(), "a drained node need not wait");
     }
 }
+
+#[test]
+fn only_an_outdated_task_yields_to_an_outdated_task_of_the_owner() {
+    for (own, stops) in [(TEMPLATE, true), (TEMPLATE + 1, false)] {
+        let mut world = World::owned_by(Some(node(2)))
+            .with_local(own, TaskState::Running)
+            .with_other(2, true);
+        world.services.get_mut(&SERVICE).unwrap().template = TEMPLATE + 1;
+        assert_eq!(world.stops(), stops);
+    }
+}
