@@ -62,6 +62,11 @@ pub struct SlotSeen {
 }
 
 impl SlotSeen {
+    /// Whether only an outdated task runs in the slot.
+    fn must_stop(&self) -> bool {
+        self.runs && self.updated_since.is_none()
+    }
+
     /// Whether the update skips this slot, because no node can run it or its paused owner keeps the old task. False if
     /// the old task has stopped, since another node may start its successor.
     fn fits_nowhere(&self) -> bool {
@@ -109,6 +114,33 @@ pub struct Progress {
     pub failed: Option<TaskId>,
     /// When to check again if nothing else happens (monotonic).
     pub look_again_at: Option<Duration>,
+}
+
+impl Progress {
+    /// If the update has gone back to an earlier slot, as to one that it had skipped: until when it must wait. Another node
+    /// may have just stopped the task of a slot that was open until now.
+    pub(crate) fn wait_after(
+        &self,
+        former: &Self,
+        slots: &[(Slot, SlotSeen)],
+        now: Duration,
+    ) -> Option<Duration> {
+        let has_closed = |(slot, seen): &(Slot, SlotSeen)| {
+            seen.must_stop() && former.open.contains(slot) && !self.open.contains(slot)
+        };
+        slots
+            .iter()
+            .any(has_closed)
+            .then(|| now.saturating_add(AFTER_ANOTHER))
+    }
+
+    /// Lets no further task stop before this time.
+    pub(crate) fn hold_until(&mut self, at: Duration, slots: &[(Slot, SlotSeen)]) {
+        for (slot, _) in slots.iter().filter(|(_, seen)| seen.must_stop()) {
+            self.open.remove(slot);
+        }
+        self.look_again_at = self.look_again_at.into_iter().chain([at]).min();
+    }
 }
 
 impl Rollout<'_> {
@@ -197,8 +229,7 @@ impl Rollout<'_> {
         now: Duration,
         progress: &mut Progress,
     ) -> bool {
-        let must_stop = |seen: &SlotSeen| seen.runs && seen.updated_since.is_none();
-        let to_stop = batch.iter().filter(|(_, seen)| must_stop(seen)).count();
+        let to_stop = batch.iter().filter(|(_, seen)| seen.must_stop()).count();
         if to_stop == 0 {
             return true;
         }

@@ -36,6 +36,8 @@ pub(super) struct Updating {
     progress: BTreeMap<ServiceId, Arc<Progress>>,
     /// When this node first saw each update (monotonic).
     heard: BTreeMap<(ServiceId, u64), Duration>,
+    /// Until when each update waits, because it has gone back to an earlier slot (monotonic).
+    held: BTreeMap<(ServiceId, u64), Duration>,
     /// When this node first saw each finding that no node has recorded yet (monotonic).
     seen: BTreeMap<(ServiceId, u64, Finding), Duration>,
     look_again_at: Option<Duration>,
@@ -108,10 +110,14 @@ impl Updating {
             after_another: after_another.then_some(heard),
             slots: &slots,
         };
-        let progress = match known.desired.catalog.uses_zones() && !stage.is_over() {
+        let mut progress = match known.desired.catalog.uses_zones() && !stage.is_over() {
             true => super::zones::progress(known, service, &rollout, &mut self.turns),
             false => rollout.look(now),
         };
+        if let Some(until) = former.held_until((id, update), &progress, &slots, now) {
+            self.held.insert((id, update), until);
+            progress.hold_until(until, &slots);
+        }
         tracing::debug!(service = %id, update, ?stage, ?slots, ?progress, "checking a service update");
         let is_planned = known.placing.plan.services.contains_key(&id);
         let found = match progress.failed {
@@ -140,6 +146,22 @@ impl Updating {
         let next = [self.look_again_at, progress.look_again_at, due];
         self.look_again_at = next.into_iter().flatten().min();
         self.progress.insert(id, Arc::new(progress));
+    }
+
+    /// Until when an update must wait, if it has come from this state to the progress `next`.
+    fn held_until(
+        &self,
+        key: (ServiceId, u64),
+        next: &Progress,
+        slots: &[(Slot, SlotSeen)],
+        now: Duration,
+    ) -> Option<Duration> {
+        let former = self
+            .progress
+            .get(&key.0)
+            .filter(|_| self.heard.contains_key(&key))?;
+        let earlier = self.held.get(&key).copied().filter(|until| *until > now);
+        next.wait_after(former, slots, now).or(earlier)
     }
 
     /// Records a finding about an update if it is this node's turn. Otherwise returns the time of its turn
