@@ -206,8 +206,9 @@ impl Running {
                 && home.generation() == 0
                 && known.desired.may_keep_data(&known.me(), slot.0)
                 && !volume::copies::has_copies(&known.desired, &slot);
+            let is_tie = known.desired.has_lost_tie(&slot, home) && keeps_first_sharer(known, &own);
             let earlier = epochs.get(&slot).filter(|epoch| **epoch < home.epoch);
-            let Some(epoch) = earlier.or(is_lost.then_some(&home.epoch)) else {
+            let Some(epoch) = earlier.or((is_lost || is_tie).then_some(&home.epoch)) else {
                 continue;
             };
             if is_running && is_active && known.life.stopping.is_none() {
@@ -267,6 +268,21 @@ impl Running {
             publishing::refusals_changed(&mut known.revisions, out);
         }
     }
+}
+
+/// Whether this node is the home of the first of its running slots that share one of these volumes. If both sides of a partition
+/// have created a volume, that slot decides for all, so that they go on with the same files.
+fn keeps_first_sharer(known: &Knowledge, own: &VolumeHome) -> bool {
+    let shares = |home: &VolumeHome| {
+        let mut plain = home.volumes().filter(|source| !source.contains("{{"));
+        plain.any(|source| own.volumes().any(|other| other == source))
+    };
+    let slots = known.tasks.own.live().map(LocalTask::slot_key);
+    let homes = slots.filter_map(|slot| Some((slot, known.desired.catalog.home(&slot)?)));
+    let first = homes
+        .filter(|(_, home)| shares(home))
+        .min_by_key(|(slot, _)| *slot);
+    first.is_some_and(|(_, home)| home.node == own.node)
 }
 
 /// Records the homes of slots that demoted nodes run for the first time, or with a new volume. The other nodes

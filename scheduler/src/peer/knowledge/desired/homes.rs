@@ -11,6 +11,21 @@ use crate::{
     task::Slot,
 };
 
+impl super::Desired {
+    /// Whether this node has recorded itself as the slot's home, and only chance has let another node's entry win.
+    pub(crate) fn has_lost_tie(&self, slot: &SlotKey, winner: &VolumeHome) -> bool {
+        let slot = self.catalog.data_slot(slot);
+        let key = Key::system(kind::VOLUME_HOME, name_of_slot(&slot));
+        let rank = |home: &VolumeHome| (home.epoch, home.generation());
+        let homes = payloads::<VolumeHome>(&self.registry, &key);
+        homes.iter().any(|home| {
+            home.node == self.me().to_string()
+                && home.moved_to.is_none()
+                && rank(home) == rank(winner)
+        })
+    }
+}
+
 impl ZoneData {
     /// The home that is recorded under a slot.
     pub(crate) fn home(&self, slot: SlotKey) -> Option<VolumeHome> {
