@@ -180,3 +180,31 @@ fn a_job_that_runs_again_on_one_side_of_a_partition_finishes_on_both() {
         assert!(world.run_until(SECOND * 200, is_done), "seed {seed}");
     }
 }
+
+#[test]
+fn a_machine_with_an_old_disk_does_not_undo_its_later_runs() {
+    let mut world = World::cluster(2, Profile::Lan, 1);
+    deploy(
+        &mut world,
+        &json!({"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 30}}),
+    );
+    watch(&mut world, 1, |_| {});
+    world.back_up();
+    watch(&mut world, 30, |_| {});
+    let runner = usize::from(world.machines[0].tasks.is_empty());
+    assert!(world.set_back(runner, 0));
+    world.links.partition(&[0], &[1]);
+    world.boot(runner);
+    let completed = |world: &World, machine: usize| {
+        let jobs = world.machines[machine]
+            .peer
+            .iter()
+            .flat_map(|peer| peer.jobs());
+        jobs.map(|(_, job)| job.completed()).sum::<u64>()
+    };
+    assert!(world.run_until(SECOND * 200, |world| completed(world, runner) > 1));
+    world.links.mend();
+    assert!(world.run_until(SECOND * 60, World::registries_agree));
+    world.run_for(SECOND);
+    assert_eq!([0, 1].map(|machine| completed(&world, machine)), [30, 30]);
+}

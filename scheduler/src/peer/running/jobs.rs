@@ -123,7 +123,11 @@ impl Running {
         };
         self.runs
             .retain(|(service, update), _| is_current(service, *update));
-        for ((service, update), runs) in &self.runs {
+        for ((service, update), runs) in &mut self.runs {
+            // A schedule records times instead, and one that was far ahead must be able to fall.
+            if services[service].timetable.is_none() {
+                desired.raise_own_runs(&services[service].record, *update, runs);
+            }
             let (key, payload) = desired.with_runs(&services[service].record, *update, runs);
             out.record_fact(desired, key, payload);
         }

@@ -5,7 +5,8 @@ use shoal_membership::{NodeId, ServiceId};
 
 use super::{
     Desired,
-    zones::{ZoneData, is_zoned},
+    copies::payloads,
+    zones::{ZoneData, is_zoned, own_key},
 };
 use crate::{
     payload::{JobRecord, ServiceRecord, json},
@@ -64,6 +65,23 @@ impl Desired {
         all.find(|(node, _)| *node == self.me())
             .map(|(_, runs)| runs)
             .unwrap_or_default()
+    }
+
+    /// Raises this node's counts to the highest that it has ever recorded. With an old disk, it may have counted from less.
+    pub(crate) fn raise_own_runs(&self, job: &ServiceRecord, update: u64, runs: &mut JobRecord) {
+        let (key, _) = self.with_runs(job, update, runs);
+        let of_zone = payloads::<ZoneRuns>(&self.registry, &own_key(self, &key));
+        let of_zone = of_zone.into_iter().filter(|one| one.update == update);
+        for recorded in of_zone
+            .map(|one| one.runs)
+            .chain(payloads(&self.registry, &key))
+        {
+            runs.failed = runs.failed.max(recorded.failed);
+            for (slot, count) in recorded.behind {
+                let own = runs.behind.entry(slot).or_default();
+                *own = count.max(*own);
+            }
+        }
     }
 
     /// The write that records this node's runs.
