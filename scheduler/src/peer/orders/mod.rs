@@ -294,7 +294,10 @@ fn draft_of_kind(
             node,
             version,
             spec,
-        } => node::draft_node_update(&known.desired, &known.nodes, out, node, version, &spec),
+        } => {
+            role::check_demotion(known, node, &spec)?;
+            node::draft_node_update(&known.desired, &known.nodes, out, node, version, &spec)
+        }
         Order::RemoveNode { node, force } => removal::draft_node_removal(known, node, force),
         Order::RemoveStolenNode { node } => removal::draft_stolen(known, node),
         Order::SettleHeldBack {

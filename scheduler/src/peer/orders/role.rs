@@ -7,11 +7,31 @@ use super::{draft::Draft, node_warnings, removal, token};
 use crate::{
     order::OrderError,
     peer::{
-        Outbox,
+        Knowledge, Outbox,
         knowledge::{Desired, Nodes},
         replication::endorsing,
     },
+    spec::NodeSpec,
 };
+
+/// Refuses a demotion on a node that has only the admissions, as after the loss of its store. The demoted node would have to
+/// drop all that it has ever written, because this node can't endorse it.
+pub(super) fn check_demotion(
+    known: &Knowledge,
+    node: NodeId,
+    spec: &NodeSpec,
+) -> Result<(), OrderError> {
+    let desired = &known.desired;
+    let demotes = spec.role == NodeSpec::WORKER
+        && node != known.me()
+        && desired.promoted().any(|other| other == node);
+    match demotes && !known.life.has_synced && !known.life.remembers_cluster && !desired.knows_another() {
+        true => Err(OrderError::Unsupported(
+            "this node has not yet got the cluster's state from another node, so a demotion could lose services: try again when it has".into(),
+        )),
+        false => Ok(()),
+    }
+}
 
 /// The writes that demote a node. They also endorse the writes by its key that this node holds, and remove the join
 /// tokens that the node may know.
