@@ -41,6 +41,8 @@ exemptions! {
     CutUnnoticed = "cut-unnoticed",
     /// Two nodes that are out of each other's reach create the first data of a slot at about the same time.
     FirstDataApart = "first-data-apart",
+    /// Tasks were still moving after their hold-downs when messages were counted. The count is repeated once.
+    LateHandover = "late-handover",
     /// A paused node keeps a task.
     Paused = "kept-by-paused-node",
     /// An update waits for a slot that no node can run.

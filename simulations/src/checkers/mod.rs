@@ -44,6 +44,7 @@ mod updates;
 use shoal_membership::NodeId;
 use shoal_scheduler::registry::Key;
 
+pub(crate) use self::quiet::QUIET;
 use crate::World;
 
 /// An event that a checker has to know about and can't see in the world.

@@ -9,6 +9,8 @@ use std::time::Duration;
 use super::{Checker, Happening};
 use crate::{Machine, World, audit::Exemption};
 
+/// The name of this rule.
+pub(crate) const QUIET: &str = "a cluster at rest is quiet";
 /// The maximum number of stream messages of a node in a minute, on average. Member lists are compared once in 5 s at
 /// most, and each comparison takes a question and an answer.
 const MESSAGES_MAX: f64 = 30.0;
@@ -43,7 +45,7 @@ impl Count {
 
 impl Checker for Quiet {
     fn name(&self) -> &'static str {
-        "a cluster at rest is quiet"
+        QUIET
     }
 
     fn heard(&mut self, world: &World, happening: &Happening) {

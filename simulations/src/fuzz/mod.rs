@@ -31,6 +31,7 @@ use std::{
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use shoal_membership::Profile;
+use shoal_scheduler::task::TaskId;
 
 use self::{
     faults::{Fault, Struck},
@@ -43,7 +44,7 @@ pub use self::{
 };
 use crate::{
     World,
-    audit::Drill,
+    audit::{Drill, Exemption},
     checkers::{self, Checker, Happening},
     hostile::Lies,
     lan::Lan,
@@ -406,6 +407,22 @@ impl<'a> Run<'a> {
         self.orders.move_tasks(&mut self.world, &mut rng);
         self.calm(REST_LASTS)?;
         self.rest()?;
+        let before = running_tasks(&self.world);
+        match self.keep_still() {
+            Err(violation)
+                if self.world.audit.exempts(
+                    Exemption::LateHandover,
+                    violation.rule == checkers::QUIET && running_tasks(&self.world) != before,
+                ) =>
+            {
+                self.keep_still()
+            }
+            result => result,
+        }
+    }
+
+    /// Lets time pass in which nothing healthy may stop, and the cluster must be quiet.
+    fn keep_still(&mut self) -> Result<(), Violation> {
         self.inform_checkers(&Happening::Still);
         self.world.audit.drill = Some(Drill {
             victims: Vec::new(),
@@ -511,4 +528,12 @@ impl<'a> Run<'a> {
             at: self.world.now(),
         }
     }
+}
+
+fn running_tasks(world: &World) -> Vec<TaskId> {
+    let tasks = world.machines.iter().flat_map(|one| one.tasks.values());
+    tasks
+        .filter(|task| task.is_running)
+        .map(|task| task.report.id)
+        .collect()
 }
