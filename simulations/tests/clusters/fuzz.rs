@@ -129,7 +129,7 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "c2e29cd662ec0eba");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "5d95047120fcffc0");
 }
 
 /// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
@@ -271,4 +271,28 @@ fn a_frozen_node_completes_no_bad_update() {
 #[test]
 fn a_node_shows_the_promotion_of_the_one_that_admitted_it() {
     assert_eq!(fuzz::run(82_859).violation, None);
+}
+
+/// Both sides of a partition create the volume, and each side's entry wins for one of the services.
+#[test]
+fn services_that_share_a_volume_go_on_with_the_same_one() {
+    assert_eq!(fuzz::run(81_345).violation, None);
+}
+
+/// The worker has chosen its zone while it was a manager.
+#[test]
+fn a_worker_without_its_store_learns_its_zone_again() {
+    assert_eq!(fuzz::run(90_164).violation, None);
+}
+
+/// The demotion would void the entries that say where the data is.
+#[test]
+fn a_manager_without_its_store_demotes_no_node() {
+    assert_eq!(fuzz::run(91_361).violation, None);
+}
+
+/// A paused node becomes active just as another node stops the next slot.
+#[test]
+fn an_update_that_goes_back_to_a_skipped_slot_keeps_its_pace() {
+    assert_eq!(fuzz::run(91_775).violation, None);
 }
