@@ -355,10 +355,13 @@ impl Peer {
             return true;
         }
         let outdated = purging::outdated(&self.known.desired, &purges, &taken.given, theirs);
-        if !self
-            .purging
-            .confirm(&self.known.desired, &self.known.nodes, peer, &outdated)
-        {
+        if !self.purging.confirm(
+            &self.known.desired,
+            &self.known.nodes,
+            peer,
+            &purges,
+            &outdated,
+        ) {
             return false;
         }
         let received = self.known.desired.registry.receive_purges(&purges);

@@ -11,7 +11,7 @@
 //! everything in which the two nodes differed. In the second case, the node drops the writes that the purge covers and
 //! that the peer lacks. From then on it refuses such writes. No node needs to know that its own disk was restored. A
 //! single lying member could make others drop what they hold, so two members have to lack a write, unless only one
-//! other member is in reach (`peer/replication/purging.rs`).
+//! other member can know (`peer/replication/purging.rs`).
 //!
 //! A false purge can keep nodes from accepting orders that they don't hold yet. So purges count as orders:
 //! a demoted node can't write them, and they are void once their author is removed.

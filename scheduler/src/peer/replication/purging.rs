@@ -107,6 +107,7 @@ impl Purging {
         desired: &Desired,
         nodes: &Nodes,
         peer: NodeId,
+        purges: &[Arc<Signed>],
         outdated: &[Arc<Signed>],
     ) -> bool {
         let with_payload = outdated.iter().filter(|one| one.write.payload.is_some());
@@ -127,6 +128,11 @@ impl Purging {
             |node: &NodeId| nodes.is_near(node) || nodes.uplinks.links.contains_key(node);
         if believed.iter().any(can_be_asked) {
             believed.retain(can_be_asked);
+        }
+        // This node has lost its own purge, which nobody can forge. A member with the same old state can't confirm anything.
+        let is_own = !purges.is_empty() && purges.iter().all(|one| one.write.author.node == me);
+        if is_own && believed.contains(&peer) {
+            believed.retain(|node| *node == peer || !desired.agrees_with(node));
         }
         let mut after = believed.range((Bound::Excluded(peer), Bound::Unbounded));
         let next = after.next().or_else(|| believed.first()).copied();
@@ -277,13 +283,13 @@ mod tests {
         put(&mut known, key.clone(), Some(b"{}".to_vec()));
         let outdated = known.desired.registry.entry(&key).unwrap().siblings();
         let mut purging = Purging::default();
-        assert!(!purging.confirm(&known.desired, &known.nodes, liar, &outdated));
+        assert!(!purging.confirm(&known.desired, &known.nodes, liar, &[], &outdated));
         assert_eq!(purging.ask_next.take(), Some(other));
         assert!(
-            !purging.confirm(&known.desired, &known.nodes, liar, &outdated),
+            !purging.confirm(&known.desired, &known.nodes, liar, &[], &outdated),
             "it repeats its lie"
         );
-        assert!(purging.confirm(&known.desired, &known.nodes, other, &outdated));
+        assert!(purging.confirm(&known.desired, &known.nodes, other, &[], &outdated));
     }
 
     #[test]
@@ -298,9 +304,9 @@ mod tests {
         put(&mut known, key.clone(), Some(b"{}".to_vec()));
         let outdated = known.desired.registry.entry(&key).unwrap().siblings();
         let mut purging = Purging::default();
-        assert!(!purging.confirm(&known.desired, &known.nodes, worker, &outdated));
-        assert!(!purging.confirm(&known.desired, &known.nodes, other, &outdated));
-        assert!(purging.confirm(&known.desired, &known.nodes, manager, &outdated));
-        assert!(purging.confirm(&known.desired, &known.nodes, worker, &outdated));
+        assert!(!purging.confirm(&known.desired, &known.nodes, worker, &[], &outdated));
+        assert!(!purging.confirm(&known.desired, &known.nodes, other, &[], &outdated));
+        assert!(purging.confirm(&known.desired, &known.nodes, manager, &[], &outdated));
+        assert!(purging.confirm(&known.desired, &known.nodes, worker, &[], &outdated));
     }
 }
