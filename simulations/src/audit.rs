@@ -39,7 +39,8 @@ exemptions! {
     NotFoundYet = "not-found-yet",
     /// Two nodes follow different updates, and have not yet noticed that their link is cut.
     CutUnnoticed = "cut-unnoticed",
-    /// Two nodes that are out of each other's reach create the first data of a slot at about the same time.
+    /// Two nodes that are out of each other's reach create the first data of a slot at about the same time, or one
+    /// gets it from a removed home.
     FirstDataApart = "first-data-apart",
     /// Tasks were still moving after their hold-downs when messages were counted. The count is repeated once.
     LateHandover = "late-handover",

@@ -3,7 +3,10 @@
 //!
 //! Why: an app has told its users that these writes are safe.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use shoal_membership::NodeId;
 use shoal_scheduler::task::TaskId;
@@ -47,6 +50,8 @@ pub(super) struct Data {
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When each machine last lost entries.
     forgot_at: BTreeMap<usize, Duration>,
+    /// The volumes that machines have got from a node that a person had removed, and so given up.
+    rescued: BTreeSet<(usize, String)>,
     looks_at: Duration,
 }
 
@@ -157,6 +162,10 @@ impl Data {
             if let Some(to) = (0..world.machines.len()).find(|to| {
                 copy(*to, volume, Origin::Sent).is_some_and(|sent| sent.writes == left.writes)
             }) {
+                match world.machines[machine].is_condemned {
+                    true => self.rescued.insert((to, volume.clone())),
+                    false => self.rescued.remove(&(to, volume.clone())),
+                };
                 *last = Version {
                     machine: to,
                     node: world.machines[to].id(),
@@ -249,8 +258,9 @@ impl Data {
         let is_forgotten = [machine, last.machine]
             .iter()
             .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
-        let is_race = is_first
-            && last.is_first
+        let is_rescued = |one: usize| self.rescued.contains(&(one, volume.to_owned()));
+        let is_race = (is_first || is_rescued(machine))
+            && (last.is_first || is_rescued(last.machine))
             && last.machine != machine
             && world.now() < last.since + FOUND_WITHIN
             && [machine, last.machine].iter().any(|one| {
