@@ -1,6 +1,6 @@
 //! How a restore marks the services that it has stopped. The marks outlast an interrupted command.
 
-use shoal_scheduler::spec::ServiceSpec;
+use shoal_scheduler::{spec::ServiceSpec, view::harmless};
 
 /// The label of a service that a restore has scaled to 0. It has the number of replicas.
 pub const REPLICAS_LABEL: &str = "com.docker.stack.restoring";
@@ -22,4 +22,14 @@ pub fn is_stopped(spec: &ServiceSpec) -> bool {
             .constraints
             .iter()
             .any(|one| one == HELD)
+}
+
+/// A sentence for people, if a restore has stopped a service.
+#[must_use]
+pub fn unfinished(spec: &ServiceSpec) -> Option<String> {
+    let zones = spec.labels.get(ZONES_LABEL);
+    let place = zones
+        .map(|zones| format!(" in zone {}", harmless(zones)))
+        .unwrap_or_default();
+    is_stopped(spec).then(|| format!("{} is stopped{place} for a restore that has not finished. If that command was interrupted, type it again", spec.name))
 }

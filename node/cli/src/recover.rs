@@ -84,7 +84,7 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
     let lacks_voters = all.iter().any(|one| one.lacks_voters);
     if lacks_voters && services.iter().any(|one| one.spec.is_per_zone()) {
         return Err(CliError::failed(
-            "most voters of this zone are missing. Start them, or remove them with shoal node rm --force",
+            "most voters of this zone can't be reached. If only its uplink is down, the zone goes on by itself: wait for it. Otherwise start its machines. Only if they are lost for good, remove them with shoal node rm --force",
         ));
     }
     if (lacks_voters || all.iter().any(|one| one.may_still_run)) && !args.force {

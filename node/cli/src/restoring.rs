@@ -113,13 +113,23 @@ pub(super) fn of_zone(machines: &[Machine], zone: &str) -> Vec<Machine> {
         .collect()
 }
 
-/// Fails if the agent does not get the news of a zone. It could neither see its tasks stop, nor record a restore.
-pub(super) async fn check_zone(session: &Session, zone: &str) -> Result<(), CliError> {
-    session
-        .client
-        .get::<Value>(Target::new("/shoal/v1/recovery").with("zone", zone))
-        .await
-        .map(drop)
+/// Refuses on a worker, which may give no job to any node.
+pub(super) async fn check_manager(session: &Session, machines: &[Machine]) -> Result<(), CliError> {
+    if !machines.iter().any(Machine::is_worker) {
+        return Ok(());
+    }
+    let me = crate::tasks::own_node(session).await?;
+    if !machines.iter().any(|one| one.id == me && one.is_worker()) {
+        return Ok(());
+    }
+    let managers = machines.iter().filter(|one| !one.is_worker());
+    let example = managers
+        .max_by_key(|one| one.is_up())
+        .map(|one| format!(", such as {}", one.name));
+    Err(CliError::failed(format!(
+        "this node is a worker: type the command on a manager{}",
+        example.unwrap_or_default()
+    )))
 }
 
 /// The machine that `--node` names.

@@ -147,6 +147,7 @@ async fn in_zone(
         restoring::machines(session).await?,
         Job::ListSnapshots { service },
     );
+    restoring::check_manager(session, &machines).await?;
     let keepers = machines
         .into_iter()
         .filter(|one| one.may_keep_copies() && zone.is_none_or(|zone| zone == one.zone()));

@@ -49,6 +49,16 @@ impl ZoneArgs {
     }
 }
 
+/// Fails if the agent does not get the news of a zone, so that it knows neither its tasks nor its data.
+pub(crate) async fn check_followed(session: &Session, name: &str) -> Result<(), CliError> {
+    let target = shoal_client::query::Target::new("/shoal/v1/recovery").with("zone", name);
+    session
+        .client
+        .get::<serde_json::Value>(target)
+        .await
+        .map(drop)
+}
+
 /// Whether a zone has a node.
 pub(crate) async fn exists(session: &Session, name: &str) -> Result<bool, CliError> {
     let zones: Vec<Zone> = session.client.get(PATH).await?;

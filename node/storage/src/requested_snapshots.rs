@@ -120,7 +120,7 @@ pub(crate) async fn create(
             .is_none_or(|node| node.status != NodeStatus::Ready)
         {
             return Err(CopyFailure::lasting(format!(
-                "the data of {slot} is on {}, which is down",
+                "the data of {slot} is on {}, which is down or can't be reached",
                 shared.name_of(*home)
             )));
         }

@@ -122,7 +122,8 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
         .ok(),
         "in use"
     );
-    on(lab, 1, "shoal volume rm db").refused(&["db.1"]);
+    on(lab, 1, "shoal volume rm db").refused(&["db.1", "--zone"]);
+    a_box_says_what_it_does_not_know(lab);
 
     // The first request from one shop to another does not wait for a dial that can't succeed.
     on(lab, 1, "shoal service create --name far --constraint node.labels.shoal.zone==shop-2 -p 8082:80 till:1 sh -c 'echo far >/index.html; httpd -f'").ok();
@@ -191,6 +192,18 @@ fn the_page_leads_to_a_fleet_whose_shops_look_after_themselves() {
     soon(lab, 1, state, "completed");
     an_image_resumes_after_an_outage(lab);
     a_backup_resumes_after_an_outage(lab);
+    on(
+        lab,
+        1,
+        "shoal secret rm pin.shop-2 2>&1 | grep 'no new task of shop_till'",
+    )
+    .ok();
+}
+
+fn a_box_says_what_it_does_not_know(lab: &Lab) {
+    on(lab, 2, "shoal snapshot ls").refused(&["is a worker", "m1"]);
+    on(lab, 2, "shoal volume ls --zone shop-2").refused(&["head office"]);
+    on(lab, 2, "shoal status | grep 'm6 .*ask the head office'").ok();
 }
 
 fn a_shop_comes_back_on_a_new_box(lab: &Lab, page: &str) {
@@ -245,6 +258,12 @@ fn a_backup_resumes_after_an_outage(lab: &Lab) {
         "shoal backup restore --zone shop-2 --force --repo backups --password-file password",
     )
     .refused(&["was removed"]);
+    on(
+        lab,
+        1,
+        "shoal backup ls --zone shpo --repo backups --password-file password",
+    )
+    .refused(&["has no node"]);
 }
 
 fn an_image_resumes_after_an_outage(lab: &Lab) {

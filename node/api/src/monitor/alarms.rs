@@ -7,7 +7,7 @@ use shoal_api_types::restoring;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     task::{ServiceId, TaskState},
-    view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble, harmless},
+    view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble},
 };
 
 use super::{
@@ -123,12 +123,8 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
 }
 
 fn unfinished_restore(service: &ServiceView, now: Duration) -> Option<String> {
-    let spec = &service.spec;
-    (restoring::is_stopped(spec) && now.saturating_sub(service.updated_at) >= RESTORE_TIME_MAX).then(|| {
-        let zones = spec.labels.get(restoring::ZONES_LABEL);
-        let place = zones.map(|zones| format!(" in zone {}", harmless(zones))).unwrap_or_default();
-        format!("{} is stopped{place} for a restore that has not finished. If that command was interrupted, type it again", spec.name)
-    })
+    restoring::unfinished(&service.spec)
+        .filter(|_| now.saturating_sub(service.updated_at) >= RESTORE_TIME_MAX)
 }
 
 fn failure_text(view: &ClusterView, failure: &Failure<'_>) -> String {

@@ -91,10 +91,12 @@ impl ZoneAlarms {
             if node.is_some_and(|node| node.status == NodeStatus::Ready)
                 && now.abs_diff(since) < ONLINE_MIN
             {
-                let zone = node.map_or("", |node| node.spec.zone());
+                let (zone, name) = node.map_or(("", ""), |node| (node.spec.zone(), &node.hostname));
                 alarms.insert(
                     subject.clone(),
-                    format!("Zone {zone} was offline until a moment ago"),
+                    format!(
+                        "Zone {zone} was offline until a moment ago: {name} can be reached again"
+                    ),
                 );
                 self.offline.insert(subject, Some(since));
             }

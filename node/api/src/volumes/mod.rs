@@ -91,11 +91,16 @@ fn needed_by_slot(view: &ClusterView, volume: &str, known: &Volume) -> OrderErro
         true => "holds",
         false => "may hold",
     };
+    let zone = if spec.is_some_and(|spec| spec.is_per_zone()) {
+        " --zone ZONE"
+    } else {
+        ""
+    };
     let data = format!("volume {volume} {holds} the data of {service}.{slot}");
     OrderError::Volume(match has_task_here(view, service, slot) {
         true => format!("{data}, which runs on this node. Remove the service first"),
         false => format!(
-            "{data}. Remove the service first, or give up the data: shoal volume release {service} {slot}"
+            "{data}. Remove the service first, or give up the data: shoal volume release {service} {slot}{zone}"
         ),
     })
 }

@@ -187,6 +187,10 @@ async fn ls(session: &mut Session, args: &LsArgs) -> Result<(), CliError> {
         listed
             .iter_mut()
             .for_each(|one| one.is_complete = zones.has(&one.id, zone));
+        // A zone that has burnt down has backups, but no node.
+        if !listed.iter().any(|one| one.is_complete) {
+            args.zone.checked(session).await?;
+        }
     }
     let now = (session.now)();
     let rows = listed.into_iter().map(|one| {

@@ -71,6 +71,7 @@ impl Checked {
             choosing::choose(session, &repository, args.backup.as_deref(), None).await?;
         choosing::select(session, &mut contents, &args.services)?;
         let machines = restoring::machines(session).await?;
+        zones::warn_of_absent(session, &contents, &machines)?;
         let only = args
             .node
             .as_ref()

@@ -1,6 +1,6 @@
 //! What backups and restores do for workers and for other zones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use shoal_api_types::{
@@ -84,6 +84,26 @@ impl Zones {
                 .map_or(zone::DEFAULT, zone::of),
         }
     }
+}
+
+/// Names the zones that had no machine when a backup was made. The backup counts as complete without them.
+pub(super) fn warn_of_absent(
+    session: &mut Session,
+    contents: &Contents,
+    machines: &[Machine],
+) -> Result<(), CliError> {
+    let mut absent = BTreeSet::from_iter(machines.iter().map(Machine::zone));
+    for name in contents
+        .node_labels
+        .values()
+        .map(zone::of)
+        .chain([zone::DEFAULT])
+    {
+        absent.remove(name);
+    }
+    absent.into_iter().try_for_each(|name| {
+        session.out.note(&harmless(&format!("warning: the backup has no data of zone {name}, which had no machine then. For earlier ones: shoal backup ls --zone {name}")))
+    })
 }
 
 /// Brings the snapshots to the workers, and to the machines of other zones. They fetch them from their own disks then.

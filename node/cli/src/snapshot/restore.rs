@@ -67,7 +67,7 @@ pub(crate) async fn plan(
         .is_some_and(|one| one.spec.is_per_zone());
     let zone = is_per_zone.then(|| keeper.zone());
     if let Some(zone) = zone {
-        restoring::check_zone(session, zone).await?;
+        crate::zone::check_followed(session, zone).await?;
     }
     let mut known: Vec<Volume> = session
         .client

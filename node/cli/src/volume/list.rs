@@ -42,6 +42,9 @@ pub(super) async fn run(
     zone: &ZoneArgs,
 ) -> Result<(), CliError> {
     let zone = zone.checked(session).await?;
+    if let Some(zone) = zone {
+        crate::zone::check_followed(session, zone).await?;
+    }
     let volumes: Vec<Volume> = session
         .client
         .get(Target::new("/shoal/v1/volumes").maybe("zone", zone))

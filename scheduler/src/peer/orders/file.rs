@@ -161,10 +161,15 @@ pub(super) fn draft_file_removal(desired: &Desired, id: FileId) -> Result<Draft,
     let parts = parts_of(file);
     let held = parts.filter(|key| desired.registry.read(key).is_some());
     writes.extend(held.map(|key| (key, None)));
+    let warning = files.placeholder_of(file).and_then(|(of, zone)| {
+        let users = Vec::from_iter(desired.users_of(of)).join(", ");
+        let (kind, name) = (file.kind, &of.record.spec.name);
+        (!users.is_empty()).then(|| format!("no new task of {users} can start in zone {zone} until it has a value again: shoal {kind} create --zone {zone} {name} FILE"))
+    });
     Ok(Draft {
         writes,
         id: id.to_string(),
-        warnings: Vec::new(),
+        warnings: Vec::from_iter(warning),
     })
 }
 

@@ -42,7 +42,7 @@ pub(super) fn check(desired: &Desired, zone: &str) -> Result<(), OrderError> {
     match desired.follows(zone) {
         true => Ok(()),
         false => Err(OrderError::Volume(format!(
-            "this node doesn't get the news of zone {zone}: type this there, or at the head office"
+            "this node doesn't get the news of zone {zone}: type this at the head office"
         ))),
     }
 }

@@ -9,6 +9,7 @@ use axum::{extract::State, response::Response};
 use shoal_api_types::{
     apps::{NOTIFY_LABEL, labelled_secrets},
     objects::{MachineStatus, Status},
+    restoring,
 };
 use shoal_host::wall_time;
 use shoal_scheduler::spec::Availability;
@@ -37,6 +38,11 @@ pub(crate) async fn get(
         parameters.non_empty("zone"),
         handle.monitor.observations.borrow().alarms.clone(),
     );
+    let unalarmed = view
+        .services
+        .values()
+        .filter(|one| !alarms.contains_key(&Subject::Service(one.id)));
+    let restores = Vec::from_iter(unalarmed.filter_map(|one| restoring::unfinished(&one.spec)));
     if let Some(name) = only {
         zone::narrow(&handle, name, &mut view, &mut protection, &mut alarms).await?;
     }
@@ -47,6 +53,9 @@ pub(crate) async fn get(
         .filter(|person| person.namespace().is_some());
     let mut status = Status::default();
     status.warnings = crate::monitor::paths::warnings(&view);
+    status
+        .warnings
+        .extend(restores.into_iter().filter(|_| tenant.is_none()));
     for (subject, text) in alarms {
         // A restore is over, so there is nothing to repair.
         let list = if matches!(subject, Subject::Restore(..)) {
@@ -79,6 +88,7 @@ pub(crate) async fn get(
                 .values()
                 .any(|node| !node.facts.notifies.is_empty())
     });
+    let unwatched = zone::unwatched(&handle, &view).await?;
     status.apps = apps::describe(&view, &apps, &sites, now);
     for node in view
         .nodes
@@ -94,6 +104,11 @@ pub(crate) async fn get(
         };
         (machine.name, machine.state) = (node.hostname.clone(), state.to_owned());
         machine.if_it_dies = losses::of(&view, node, &apps, &voters, now);
+        if unwatched.iter().any(|zone| zone == node.spec.zone()) {
+            machine
+                .if_it_dies
+                .push("ask the head office about the apps of its zone".to_owned());
+        }
         status.machines.push(machine);
     }
     status

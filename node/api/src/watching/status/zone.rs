@@ -27,7 +27,7 @@ pub(super) async fn narrow(
     })?;
     if !zone.is_watched {
         return Err(ApiError::Bad(format!(
-            "this node doesn't get the news of zone {name}: type this there, or at the head office"
+            "this node doesn't get the news of zone {name}: type this at the head office"
         )));
     }
     let (whole, view) = (view.clone(), Arc::make_mut(view));
@@ -81,4 +81,20 @@ pub(super) async fn narrow(
         Subject::Site(_) | Subject::SiteWarning(_) | Subject::Image(_) | Subject::Backups => true,
     });
     Ok(())
+}
+
+/// The zones whose tasks this node does not know.
+pub(super) async fn unwatched(
+    handle: &AgentHandle,
+    view: &ClusterView,
+) -> Result<Vec<String>, ApiError> {
+    let own = view.zone_of(view.this_node);
+    if view.nodes.values().all(|node| node.spec.zone() == own) {
+        return Ok(Vec::new());
+    }
+    let all = zones::ask(handle).await?.states.into_iter();
+    Ok(all
+        .filter(|zone| !zone.is_watched)
+        .map(|zone| zone.name)
+        .collect())
 }

@@ -20,7 +20,7 @@ pub(super) async fn restore(
     args: &RestoreArgs,
     zone: &str,
 ) -> Result<(), CliError> {
-    restoring::check_zone(session, zone).await?;
+    crate::zone::check_followed(session, zone).await?;
     let (repository, _) = args.repository.read(session).await?;
     let wanted = args.backup.clone().or(interrupted(session, zone).await?);
     let (id, mut contents) =
@@ -30,7 +30,7 @@ pub(super) async fn restore(
     let machines = restoring::of_zone(&all, zone);
     if !machines.iter().any(Machine::is_up) {
         return Err(CliError::failed(format!(
-            "zone {zone} is offline. To give it new machines: shoal token create --zone {zone} --worker"
+            "zone {zone} is offline: try again when it is back. If its machines are lost for good, give it new ones: shoal token create --zone {zone} --worker"
         )));
     }
     let only = args
