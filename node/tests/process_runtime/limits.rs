@@ -92,8 +92,11 @@ async fn a_task_that_uses_too_much_memory_is_killed_and_the_error_says_so() {
     // First, the killed program is the task itself. Then, it is a child of the task's shell, which passes on its
     // status.
     for line in ["exec tail /dev/zero", "tail /dev/zero; exit $?"] {
-        let task = machine.start(limited(line, MEMORY));
+        let flag = machine.folder.path().join("flag");
+        let line = format!("until rm {}; do sleep 0.02; done; {line}", flag.display());
+        let task = machine.start(limited(&line, MEMORY));
         let live = machine.running(task).await;
+        fs::write(flag, "").unwrap();
         assert_eq!(live.warnings, Vec::<String>::new());
         assert_eq!(machine.exit(task).await, (137, error.clone(), false));
         wait_for_removal(&cgroups(&machine, task)).await;
