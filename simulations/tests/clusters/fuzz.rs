@@ -300,5 +300,7 @@ fn an_update_that_goes_back_to_a_skipped_slot_keeps_its_pace() {
 /// Two of three nodes have lost a purge, and one of them has written it.
 #[test]
 fn the_last_holder_is_enough_to_give_a_node_its_own_purge_back() {
-    assert_eq!(fuzz::run(100_166).violation, None);
+    for seed in [100_166, 101_065] {
+        assert_eq!(fuzz::run(seed).violation, None);
+    }
 }

@@ -129,9 +129,15 @@ impl Purging {
         if believed.iter().any(can_be_asked) {
             believed.retain(can_be_asked);
         }
-        // This node has lost its own purge, which nobody can forge. A member with the same old state can't confirm anything.
-        let is_own = !purges.is_empty() && purges.iter().all(|one| one.write.author.node == me);
-        if is_own && believed.contains(&peer) {
+        // No member can feign that this node has lost a purge of its own. Members with the same old state can't confirm anything.
+        let is_lost = |purge: &Arc<Signed>| {
+            let held = desired.registry.entry(&purge.write.key);
+            held.is_none_or(|entry| !entry.covers(purge))
+                && trust
+                    .key_of(&me)
+                    .is_some_and(|key| purge.verify(key).is_ok())
+        };
+        if purges.iter().any(is_lost) && !desired.is_demoted() && believed.contains(&peer) {
             believed.retain(|node| *node == peer || !desired.agrees_with(node));
         }
         let mut after = believed.range((Bound::Excluded(peer), Bound::Unbounded));
@@ -290,6 +296,25 @@ mod tests {
             "it repeats its lie"
         );
         assert!(purging.confirm(&known.desired, &known.nodes, other, &[], &outdated));
+    }
+
+    #[test]
+    fn one_member_is_enough_only_with_a_purge_that_this_node_has_signed_and_lost() {
+        let [mut earlier, mut known] = [(); 2].map(|()| knowledge(1, &[1, 2, 3], at(0, 0)).0);
+        let key = Key::system(kind::PURGE, known.me().to_string());
+        put(&mut earlier, key.clone(), Some(b"{}".to_vec()));
+        let purge = earlier.desired.registry.read(&key).unwrap();
+        let mut forged = Signed::clone(&purge);
+        forged.write.payload = Some(b"{ }".to_vec());
+        let is_enough = |known: &mut Knowledge, purge: Arc<Signed>| {
+            let (peer, other, given) = (meet(known, 2), meet(known, 3), [purge]);
+            let agrees = known.nodes.heartbeat(&known.desired);
+            known.desired.heard.insert(other, agrees);
+            Purging::default().confirm(&known.desired, &known.nodes, peer, &given, &given)
+        };
+        assert!(!is_enough(&mut known, Arc::new(forged)));
+        assert!(!is_enough(&mut earlier, purge.clone()));
+        assert!(is_enough(&mut known, purge));
     }
 
     #[test]
