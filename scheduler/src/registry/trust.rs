@@ -33,8 +33,9 @@ pub struct Trust {
     admitted: OrdMap<NodeId, PublicKey>,
     /// Removed nodes, each with the nodes that reported it as stolen.
     removed: BTreeMap<NodeId, BTreeSet<NodeId>>,
-    /// The nodes that endorsed a write, by the write's hash.
-    endorsers: OrdMap<u128, BTreeSet<NodeId>>,
+    /// The endorsements of a write, by the write's hash: the digest of each one's key, and its author. Several endorsements
+    /// of one node may name the same write.
+    endorsers: OrdMap<u128, BTreeSet<(u64, NodeId)>>,
     pub(super) authority: Authority,
     /// The nodes that are demoted according to `authority`.
     demoted: BTreeSet<NodeId>,
@@ -141,7 +142,7 @@ impl Trust {
     /// All nodes that endorsed a write, including removed ones.
     pub(super) fn endorsers(&self, signed: &Signed) -> BTreeSet<NodeId> {
         let endorsers = self.endorsers.get(&signed.hash);
-        endorsers.cloned().unwrap_or_default()
+        endorsers.into_iter().flatten().map(|(_, by)| *by).collect()
     }
 
     /// The key in the founder's own admission, which the cluster's id certifies. `None`: the write is something else.
@@ -169,7 +170,7 @@ impl Trust {
         }
         for hash in endorsed_by(write).into_iter().flatten() {
             let endorsers = self.endorsers.entry(hash).or_default();
-            endorsers.insert(write.author.node);
+            endorsers.insert((write.key.digest(), write.author.node));
         }
         self.learn_authority(write, admission.as_ref());
         self.grants.learn(write);
@@ -179,7 +180,7 @@ impl Trust {
     pub(super) fn forget_endorsement(&mut self, write: &Write) {
         for hash in endorsed_by(write).into_iter().flatten() {
             if let Some(endorsers) = self.endorsers.get_mut(&hash) {
-                endorsers.remove(&write.author.node);
+                endorsers.remove(&(write.key.digest(), write.author.node));
             }
             if self.endorsers.get(&hash).is_some_and(BTreeSet::is_empty) {
                 self.endorsers.remove(&hash);
