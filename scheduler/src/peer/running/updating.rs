@@ -103,7 +103,7 @@ impl Updating {
         let after_another = service.record.after_another;
         let heard = former.heard.get(&(id, update)).copied().unwrap_or(now);
         self.heard.insert((id, update), heard);
-        let slots = slots_seen(&known.desired, &known.nodes, &known.placing, id, &tasks);
+        let slots = slots_seen(known, id, &tasks);
         let rollout = Rollout {
             config: &config,
             goes_on: stage.goes_on() || stage.is_over(),
@@ -323,12 +323,11 @@ pub(super) fn is_first_manager_for(desired: &Desired, nodes: &Nodes, service: Se
 }
 
 fn slots_seen(
-    desired: &Desired,
-    nodes: &Nodes,
-    placing: &Placing,
+    knowledge: &Knowledge,
     service: ServiceId,
     tasks: &SlotTasks,
 ) -> Vec<(Slot, SlotSeen)> {
+    let (desired, nodes, placing) = (&knowledge.desired, &knowledge.nodes, &knowledge.placing);
     let Some(known) = desired.catalog.services().get(&service) else {
         return Vec::new();
     };
@@ -354,7 +353,7 @@ fn slots_seen(
     let see = |slot: Slot| {
         let mut seen = tasks.get(&slot).cloned().unwrap_or_default();
         let owner = owners.get(&(service, slot));
-        // A numbered slot that is not in the plan yet doesn't count as a slot without an owner.
+        // A slot that is not in the plan yet doesn't count as a slot without an owner.
         seen.has_owner = match owner {
             // A paused node keeps its tasks, so its slot must not delay the update.
             Some(Some(owner)) if seen.runs && desired.is_paused(owner) => {
@@ -362,7 +361,12 @@ fn slots_seen(
             }
             Some(Some(owner)) if nodes.presence.unreachable_since(owner).is_some() => false,
             Some(owner) => owner.is_some(),
-            None => !is_global,
+            None => match slot {
+                Slot::Node(node) => {
+                    placing.in_flight.is_some() && seen.is_touched && knowledge.is_eligible(&node)
+                }
+                Slot::Number(_) => true,
+            },
         };
         // The old task has stopped because its node is drained, and no other node will start its successor.
         seen.is_between &= seen.has_owner || !waits_for_data(desired, placing, known, slot);
