@@ -213,6 +213,11 @@ impl Registry {
         Ok(self.take_in(signed.clone()))
     }
 
+    /// Whether this node would refuse the write because of its author. Entries about trust are left out.
+    pub(crate) fn is_void_order(&self, signed: &Signed) -> bool {
+        !signed.write.key.says_whom_to_trust() && self.check_author(signed).is_err()
+    }
+
     /// Refuses writes of a removed node and orders of a demoted one, unless a member endorses them.
     pub(super) fn check_author(&self, signed: &Signed) -> Result<(), Refused> {
         let author: NodeId = signed.write.author.node;

@@ -34,7 +34,7 @@ const DROP_IN_SYNC_DELAYS: u32 = 10;
 /// Writes that other members refuse.
 #[derive(Debug, Default)]
 pub(crate) struct Endorsing {
-    /// Writes that promoted members refuse, and when this node drops them (monotonic), since it may not endorse them.
+    /// Writes that other members refuse, and when this node drops them (monotonic), since it may not endorse them.
     refused: BTreeMap<WriteId, Duration>,
     /// From this time on (monotonic), this node endorses a write when it is refused again.
     due: BTreeMap<WriteId, Duration>,
@@ -97,7 +97,7 @@ impl Endorsing {
         is_open
     }
 
-    /// Drops writes that promoted members have refused for a long time. Does nothing if this node may endorse them.
+    /// Drops writes that other members have refused for a long time. Does nothing if this node may endorse them.
     /// A node that returns after an eviction may endorse them later, so it only sets them aside. But it drops
     /// evictions: if it restored its own eviction after the return, the return would start again. Returns the changed
     /// entries.
@@ -111,7 +111,8 @@ impl Endorsing {
             self.refused.clear();
             return BTreeSet::new();
         }
-        if !known.desired.promoted().any(|node| node == *by) {
+        let is_manager = known.desired.promoted().any(|node| node == *by);
+        if !is_manager && !hears_managers_only_through_others(known) {
             return BTreeSet::new();
         }
         let now = known.clock.now.monotonic;
@@ -132,7 +133,9 @@ impl Endorsing {
         } else {
             &demotions
         } {
-            let Some(signed) = registry.held(id) else {
+            // A worker may lie, so its word counts only for orders that this node would refuse, too.
+            let is_believed = |signed: &Signed| is_manager || registry.is_void_order(signed);
+            let Some(signed) = registry.held(id).filter(|signed| is_believed(signed)) else {
                 continue;
             };
             if *self.refused.entry(*id).or_insert(due) > now {
@@ -176,6 +179,16 @@ impl Endorsing {
             out.record_fact(desired, key.clone(), None);
         }
     }
+}
+
+/// Whether this is a worker that can compare its state with none of the living managers, as behind a NAT.
+fn hears_managers_only_through_others(known: &Knowledge) -> bool {
+    let (desired, nodes) = (&known.desired, &known.nodes);
+    let mut living = desired
+        .promoted()
+        .filter(|node| nodes.presence.is_alive(node))
+        .peekable();
+    desired.is_demoted() && living.peek().is_some() && !living.any(|node| nodes.can_ask(&node))
 }
 
 /// Confirms the demotion of this node, if it has not done so yet.

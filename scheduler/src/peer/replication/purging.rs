@@ -123,9 +123,7 @@ impl Purging {
         if believed.is_empty() {
             believed.clone_from(&others);
         }
-        // Behind a NAT, or in another zone, a member can't be asked.
-        let can_be_asked =
-            |node: &NodeId| nodes.is_near(node) || nodes.uplinks.links.contains_key(node);
+        let can_be_asked = |node: &NodeId| nodes.can_ask(node);
         if believed.iter().any(can_be_asked) {
             believed.retain(can_be_asked);
         }

@@ -68,6 +68,11 @@ impl Nodes {
         !self.relays.detours.contains_key(node) && !self.presence.is_distant(node)
     }
 
+    /// Whether a question reaches this member. Behind a NAT, or in another zone, it may not.
+    pub(crate) fn can_ask(&self, node: &NodeId) -> bool {
+        self.is_near(node) || self.uplinks.links.contains_key(node)
+    }
+
     /// Whether a zone has a node that is known to be alive.
     pub(crate) fn reaches_zone(&self, desired: &Desired, zone: &str) -> bool {
         zone == desired.zone()
