@@ -2,7 +2,7 @@
 
 mod verdict;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use shoal_api_types::objects::{Candidate, NamedNode, Why};
@@ -76,14 +76,14 @@ pub(crate) fn answer(
     })
 }
 
-/// The ids of the nodes on which a task of this slot runs.
-fn runners(one: &Explanation, view: &ClusterView) -> BTreeSet<String> {
+/// The tasks of this slot on living nodes.
+fn tasks_of<'a>(one: &Explanation, view: &'a ClusterView) -> Vec<&'a TaskView> {
     let tasks = view.tasks.values().filter(|task| {
         let report = &task.report;
         let is_of_slot = report.service == one.service && report.slot.to_string() == one.slot;
-        is_of_slot && task.node_is_alive && report.state == TaskState::Running
+        is_of_slot && task.node_is_alive
     });
-    tasks.map(|task| task.node.to_string()).collect()
+    tasks.collect()
 }
 
 /// One slot as JSON.
@@ -98,16 +98,21 @@ fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Why {
             hostname: node.map(|node| node.hostname.clone()),
         })
     };
-    let runners = runners(one, view);
+    let tasks = tasks_of(one, view);
     let owner = one.nodes.iter().find(|node| node.is_owner);
     let node = |node: &NodeExplanation| {
         let id: Option<NodeId> = node.node.parse().ok();
         let known = id.and_then(|id| view.nodes.get(&id));
+        let own = tasks
+            .iter()
+            .filter(|task| Some(task.node) == id)
+            .map(|task| &*task.report);
         let role = Role {
             owner: owner.map(|owner| owner.hostname.as_str()),
             has_no_next: one.without_next.is_some(),
             is_next: one.next.as_ref() == Some(&node.node),
-            runs_it: runners.contains(&node.node),
+            runs_it: own.clone().any(|task| task.state == TaskState::Running),
+            task: own.max_by_key(|task| task.created_at),
             draws_at: known.map_or(Duration::ZERO, |known| known.draws_at),
         };
         node_object(node, &role)
@@ -283,11 +288,12 @@ mod tests {
                 "runs it now; load 1, limit for new tasks 2",
             ),
             (TaskState::Preparing, "does not run it yet"),
-            // For example, its image can't be pulled.
-            (TaskState::Rejected, "does not run it yet"),
+            (TaskState::Rejected, "does not run it yet (no secret)"),
+            (TaskState::Complete, "has run it to its end"),
         ] {
             let mut task = task(1, 1, 1, 1);
-            Arc::make_mut(&mut task.report).state = state;
+            let report = Arc::make_mut(&mut task.report);
+            (report.state, report.error) = (state, "no secret".to_owned());
             view.tasks = [(task.key(), task)].into();
             let answer = answer(
                 &view,

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use shoal_scheduler::{placement::NodeExplanation, view};
+use shoal_scheduler::{
+    placement::NodeExplanation,
+    task::{TaskReport, TaskState},
+    view,
+};
 
 /// What a node has to do with a slot now.
 #[derive(Default)]
@@ -15,6 +19,8 @@ pub(super) struct Role<'a> {
     pub(super) has_no_next: bool,
     /// Whether a task of the slot runs on the node. A task that still waits for a lease does not run.
     pub(super) runs_it: bool,
+    /// The node's newest task of the slot.
+    pub(super) task: Option<&'a TaskReport>,
     /// See [`NodeView::draws_at`](view::NodeView::draws_at).
     pub(super) draws_at: Duration,
 }
@@ -31,7 +37,7 @@ pub(super) fn verdict(node: &NodeExplanation, role: &Role<'_>) -> String {
     let reason = node.reason.as_ref();
     match role.owner {
         _ if node.is_owner && role.runs_it => format!("runs it now; {load}"),
-        _ if node.is_owner => format!("does not run it yet; {load}"),
+        _ if node.is_owner => format!("{}; {load}", why_idle(role.task)),
         Some(owner) if role.runs_it => {
             format!(
                 "runs it until {owner} takes over; {}",
@@ -47,6 +53,20 @@ pub(super) fn verdict(node: &NodeExplanation, role: &Role<'_>) -> String {
             )
         }
         _ => reason.map_or_else(|| format!("could take it; {load}"), String::clone),
+    }
+}
+
+/// Why the owner of a slot does not run it, as far as its newest task tells.
+fn why_idle(task: Option<&TaskReport>) -> String {
+    let Some(task) = task else {
+        return "does not run it yet".to_owned();
+    };
+    match (task.state, task.error.as_str(), task.message.as_str()) {
+        (TaskState::Complete, ..) => "has run it to its end".to_owned(),
+        (TaskState::Shutdown, ..) | (_, "", "") => why_idle(None),
+        (_, "", reason) | (_, reason, _) => {
+            format!("does not run it yet ({})", view::harmless(reason))
+        }
     }
 }
 
