@@ -151,6 +151,23 @@ impl Data {
                 .get(volume)
                 .filter(|data| data.copy_of.is_some() && data.origin == origin)
         };
+        let receiver = |volume: &str, writes: &[TaskId]| {
+            (0..world.machines.len()).find(|to| {
+                copy(*to, volume, Origin::Sent).is_some_and(|sent| sent.writes == writes)
+            })
+        };
+        // A home may move its data before it hears of the restore.
+        for (volume, old) in self
+            .replaced
+            .iter_mut()
+            .filter(|(_, old)| old.machine == machine)
+        {
+            let left = copy(machine, volume, Origin::Left)
+                .filter(|left| left.writes.starts_with(&old.writes));
+            if let Some(to) = left.and_then(|left| receiver(volume, &left.writes)) {
+                (old.machine, old.node) = (to, world.machines[to].id());
+            }
+        }
         for ((volume, _), last) in self
             .latest
             .iter_mut()
@@ -159,9 +176,7 @@ impl Data {
             let Some(left) = copy(machine, volume, Origin::Left) else {
                 continue;
             };
-            if let Some(to) = (0..world.machines.len()).find(|to| {
-                copy(*to, volume, Origin::Sent).is_some_and(|sent| sent.writes == left.writes)
-            }) {
+            if let Some(to) = receiver(volume, &left.writes) {
                 match world.machines[machine].is_condemned {
                     true => self.rescued.insert((to, volume.clone())),
                     false => self.rescued.remove(&(to, volume.clone())),
