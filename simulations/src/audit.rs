@@ -64,7 +64,8 @@ exemptions! {
     UnevenLan = "uneven-lan",
     /// A machine that hears at most half of its zone first doubts its own network card, and takes the address later.
     SmallSide = "small-side-of-lan",
-    /// The machine with the data was lost. Only a person may use or delete the older data that another machine has.
+    /// The machine with the data was lost, or two machines have written to the volume. Only a person may use or delete the
+    /// data that is in the way.
     OldData = "old-data-in-the-way",
 }
 

@@ -7,7 +7,9 @@ use shoal_scheduler::peer::Peer;
 
 use super::{
     Checker,
-    demand::{Shortage, electorate, has_unrelated_data, lacks_founder, shortages},
+    demand::{
+        Shortage, electorate, has_diverged_data, has_unrelated_data, lacks_founder, shortages,
+    },
 };
 use crate::{Machine, World, audit::Exemption, machine::Origin};
 
@@ -89,7 +91,9 @@ fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
                 .get(&mount.source)
                 .is_some_and(|data| data.origin == Origin::Left)
         });
-        has_unrelated_data(world, host, spec) || (has_leftover && !host.peer.iter().any(has_home))
+        let is_old = has_unrelated_data(world, host, spec)
+            || (has_leftover && !host.peer.iter().any(has_home));
+        (has_lost_machine && is_old) || has_diverged_data(world, host, short.service.id)
     };
     // No data moves to a worker, except inside its zone.
     let may_get_data = |host: &&usize| {
@@ -98,9 +102,7 @@ fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
             || !world.machines[**host].peer.iter().any(has_home)
     };
     let mut heirs = short.hosts.iter().filter(may_get_data).peekable();
-    has_lost_machine
-        && heirs.peek().is_some()
-        && heirs.all(|host| has_old_data(&world.machines[*host]))
+    heirs.peek().is_some() && heirs.all(|host| has_old_data(&world.machines[*host]))
 }
 
 /// Whether the service's data is on no host, and may not go to one by itself.

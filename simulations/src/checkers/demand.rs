@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_scheduler::{
     spec::{Availability, ServiceSpec, zone},
-    task::Slot,
+    task::{ServiceId, Slot},
     view::ServiceView,
 };
 
@@ -133,6 +133,36 @@ pub(super) fn has_unrelated_data(world: &World, machine: &Machine, spec: &Servic
             own.copy_of.is_some() && live.all(|data| data.writes.first() != own.writes.first())
         })
     })
+}
+
+/// Whether a machine that is not the service's home has writes that no other machine has. No move may replace them. The
+/// rule about data judges whether they were allowed.
+pub(super) fn has_diverged_data(world: &World, machine: &Machine, service: ServiceId) -> bool {
+    let Some((input, _)) = machine.peer.as_ref().map(|peer| peer.placement()) else {
+        return false;
+    };
+    let mut homes = input
+        .homes
+        .iter()
+        .filter(|(slot, _)| slot.0 == service)
+        .peekable();
+    let is_elsewhere = homes.peek().is_some() && homes.all(|(_, home)| home.node != machine.id());
+    let specs = input.services.get(&service).into_iter();
+    let mut mounts = specs.flat_map(|spec| &spec.container().mounts);
+    is_elsewhere
+        && mounts.any(|mount| {
+            let all = world
+                .machines
+                .iter()
+                .filter_map(|one| one.contents.get(&mount.source));
+            machine.contents.get(&mount.source).is_some_and(|own| {
+                own.copy_of.is_none()
+                    && all
+                        .filter(|data| data.writes.starts_with(&own.writes))
+                        .count()
+                        == 1
+            })
+        })
 }
 
 /// Whether a constraint keeps a service of the same stack away from this machine. Those services share their volume.

@@ -16,7 +16,7 @@ use shoal_scheduler::{
 
 use super::{
     Checker, Happening,
-    demand::{has_unrelated_data, is_shunned, lacks_founder},
+    demand::{has_diverged_data, has_unrelated_data, is_shunned, lacks_founder},
 };
 use crate::{Machine, World, audit::Exemption};
 
@@ -116,6 +116,7 @@ impl Once {
                         takes_data
                             && one.zone() == own.zone()
                             && !has_unrelated_data(world, one, spec)
+                            && !has_diverged_data(world, one, slot.0)
                             && !is_shunned(one, spec, input.services.values().map(|one| &**one))
                     })
                 });
