@@ -102,6 +102,20 @@ pub(super) fn lone_rebel(world: &World) -> Option<usize> {
         .map(|(rebel, _)| rebel)
 }
 
+/// The machine that has demoted the one that has removed it, if all others have joined that one since. They can't decide,
+/// because it does not know them. So a person resets it.
+pub(super) fn left_behind(world: &World) -> Option<usize> {
+    let running = world.running();
+    let is_known = |trust: &Trust, node: &NodeId| trust.key_of(node).is_some();
+    running.iter().copied().find(|one| {
+        let others = running.iter().filter(|other| *other != one);
+        let known = Vec::from_iter(others.filter(|other| believes(world, *one, is_known, **other)));
+        running.len() > 2
+            && matches!(known[..], [rebel] if believes(world, *rebel, Trust::is_revoked, *one)
+                && believes(world, *one, Trust::is_demoted, *rebel))
+    })
+}
+
 fn believes(world: &World, by: usize, what: fn(&Trust, &NodeId) -> bool, of: usize) -> bool {
     world.machines[by]
         .peer

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use shoal_scheduler::order::Order;
 
-use super::{Feature, Run, disputes::lone_rebel};
+use super::{
+    Feature, Run,
+    disputes::{left_behind, lone_rebel},
+};
 use crate::{World, checkers::Happening};
 
 const EVERY: Duration = Duration::from_secs(30);
@@ -78,5 +81,6 @@ fn outsiders(world: &World) -> BTreeSet<usize> {
         .filter(is_unknown)
         .chain(world.unadmitted())
         .chain(lone_rebel(world))
+        .chain(left_behind(world))
         .collect()
 }
