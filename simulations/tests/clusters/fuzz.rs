@@ -304,3 +304,27 @@ fn the_last_holder_is_enough_to_give_a_node_its_own_purge_back() {
         assert_eq!(fuzz::run(seed).violation, None);
     }
 }
+
+/// A node restores a copy, writes to it, and loses its store before the old home hears of that.
+#[test]
+fn a_move_does_not_replace_data_whose_restore_was_forgotten() {
+    assert_eq!(fuzz::run(101_078).violation, None);
+}
+
+/// A partition heals just after the other side has stopped a task of a global service.
+#[test]
+fn an_update_counts_the_slot_of_a_node_that_has_just_returned() {
+    assert_eq!(fuzz::run(110_272).violation, None);
+}
+
+/// A node is demoted twice by the same manager, and then gets an old disk.
+#[test]
+fn a_write_stays_endorsed_if_one_of_two_endorsements_is_removed() {
+    assert_eq!(fuzz::run(110_481).violation, None);
+}
+
+/// The node is behind a NAT, and the only machine that it reaches is a worker, too.
+#[test]
+fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
+    assert_eq!(fuzz::run(111_564).violation, None);
+}
