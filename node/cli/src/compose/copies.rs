@@ -38,7 +38,7 @@ pub(super) struct CopiesArgs {
     /// The time between two copies [default: 1m, or longer if pauses would take over 1% of the time]
     #[arg(long, value_name = "TIME")]
     copy_every: Option<String>,
-    /// Restore a copy when the machine with the data has been gone for this long, or `never` [default: 1m]
+    /// Restore a copy when the machine with the data has been gone for this long, or `never` [default: 1m, or never with fewer than three managers]
     #[arg(long, value_name = "TIME")]
     restore_after: Option<String>,
     /// Also copy this folder, which copies would leave out; may be given several times
