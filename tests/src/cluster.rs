@@ -278,9 +278,9 @@ impl Drop for Cluster {
                 eprintln!("--- the end of {}'s log\n{}", node.name, tail.join("\n"));
             }
         }
+        process::end_all_below(&[self.folder.path()]);
         for node in &mut self.nodes {
             node.kill_agent();
         }
-        process::end_all_below(&[self.folder.path()]);
     }
 }

@@ -196,8 +196,9 @@ impl Node {
 
     /// Simulates a power cut. Kills all processes of this node, and removes its files in memory.
     pub fn cut_power(&mut self) {
-        self.kill_agent();
+        // Some processes, such as health checks, can be found only as children of the living agent.
         process::end_all_below(&self.folders());
+        self.kill_agent();
         for folder in self.memory_folders() {
             // Leftovers do no harm: no test reads them.
             let _ = fs::remove_dir_all(folder);

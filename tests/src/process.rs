@@ -80,9 +80,17 @@ pub(crate) fn signal(pid: i32, signal: Signal) {
 
 /// All processes that use one of the folders, except for this test, and all their descendants.
 pub(crate) fn below(folders: &[impl AsRef<Path>]) -> BTreeSet<i32> {
+    below_or_among(folders, &BTreeSet::new())
+}
+
+/// Like [`below`], and also the `known` processes with their descendants. A process stops using a folder when it
+/// executes another program.
+fn below_or_among(folders: &[impl AsRef<Path>], known: &BTreeSet<i32>) -> BTreeSet<i32> {
     let all = Process::all();
     let me = i32::try_from(std::process::id()).unwrap_or_default();
-    let is_below = |one: &&Process| folders.iter().any(|folder| one.uses(folder.as_ref()));
+    let is_below = |one: &&Process| {
+        known.contains(&one.pid) || folders.iter().any(|folder| one.uses(folder.as_ref()))
+    };
     let named = all.iter().filter(|one| one.pid != me).filter(is_below);
     let mut found: BTreeSet<i32> = named.map(|process| process.pid).collect();
     loop {
@@ -102,7 +110,7 @@ pub(crate) fn below(folders: &[impl AsRef<Path>]) -> BTreeSet<i32> {
 pub(crate) fn pause_all_below(folders: &[impl AsRef<Path>]) -> BTreeSet<i32> {
     let mut paused = BTreeSet::new();
     loop {
-        let found = below(folders);
+        let found = below_or_among(folders, &paused);
         if found.is_subset(&paused) {
             return found;
         }

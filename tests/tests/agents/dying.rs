@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use shoal_tests::{Cluster, Running, always_for};
+use shoal_tests::{Cluster, Running, always_for, within};
 
 const HEALED: Duration = Duration::from_secs(20);
 const SETTLED: Duration = Duration::from_secs(60);
@@ -132,4 +132,30 @@ fn a_node_that_starts_without_the_others_runs_its_own_tasks_again() {
     cluster.wait_until_in_sync(HEALED);
     cluster.wait_until_settled("web", 6, SETTLED);
     assert_eq!(cluster[2].services().unwrap().len(), 2);
+}
+
+/// Other tests rely on this: a process that is left would count as a task.
+#[test]
+fn a_power_cut_ends_a_running_health_check() {
+    let mut cluster = Cluster::of(1);
+    let create = ["service", "create", "-d", "--name", "web"];
+    let check = [
+        "--health-cmd",
+        "exec sleep 60",
+        "--health-interval",
+        "300ms",
+    ];
+    cluster[0]
+        .shoal(&[&create[..], &check, &["scratch", "sleep", "100000"]].concat())
+        .ok();
+    within(
+        Duration::from_secs(20),
+        "the task and its check run",
+        || match cluster.processes().len() {
+            2 => Ok(()),
+            number => Err(number.to_string()),
+        },
+    );
+    cluster[0].cut_power();
+    assert_eq!(cluster.processes(), []);
 }
