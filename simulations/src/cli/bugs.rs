@@ -41,7 +41,9 @@ pub(crate) fn option(bug: Option<PlantedBug>) -> String {
 }
 
 fn unknown(name: &str) -> String {
-    let names: Vec<&str> = bugs::CATALOG.iter().map(|known| known.name).collect();
+    // If LLVM knows the list's length, it unrolls the checked sum in `join`, and then needs many minutes for this function.
+    let catalog = std::hint::black_box(bugs::CATALOG);
+    let names: Vec<&str> = catalog.iter().map(|known| known.name).collect();
     let nearest = names.iter().min_by_key(|known| distance(known, name));
     let hint = nearest
         .filter(|known| distance(known, name) <= name.len() / 2)
