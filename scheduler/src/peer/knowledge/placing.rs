@@ -64,21 +64,4 @@ impl Knowledge {
         (!nodes.any(suits))
             .then(|| format!("no node meets the constraints of {name}, so it runs in no zone yet"))
     }
-
-    /// A warning if a worker may run this service, and then depends on a single manager for its lease.
-    pub(crate) fn lone_voter_warning(&self, spec: &ServiceSpec) -> Option<String> {
-        if !spec.needs_lease() || spec.is_per_zone() || self.desired.promoted().count() >= 3 {
-            return None;
-        }
-        let (catalog, trust) = (&self.desired.catalog, self.desired.registry.trust());
-        let mut workers = catalog.roster().keys().filter(|id| trust.is_demoted(id));
-        let suits = |id: &NodeId| placement::meets_constraints(spec, *id, &self.placement_node(id));
-        workers.any(suits).then(|| {
-            format!(
-                "on a worker, {} may stop while one manager is down, because workers don't vote on its lease. \
-                 Three managers prevent this: shoal node promote NODE",
-                spec.name
-            )
-        })
-    }
 }

@@ -103,7 +103,6 @@ fn create(
     add_volumes(known, &mut draft, &spec, None)?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     draft.warnings.extend(known.zone_warning(&spec));
-    draft.warnings.extend(known.lone_voter_warning(&spec));
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));
@@ -185,7 +184,6 @@ pub(super) fn draft_update(
     add_volumes(known, &mut draft, &spec, Some(&service.spec))?;
     draft.warnings.extend(known.unprotected_warnings(&spec));
     draft.warnings.extend(known.zone_warning(&spec));
-    draft.warnings.extend(known.lone_voter_warning(&spec));
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));

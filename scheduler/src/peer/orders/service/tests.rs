@@ -1,7 +1,7 @@
 //! Tests of the orders about services.
 
 use super::*;
-use crate::peer::samples::{at, demote, knowledge, meet, put, web_of};
+use crate::peer::samples::{at, knowledge, put, web_of};
 
 #[test]
 fn a_service_that_asks_for_a_resource_by_name_is_accepted_with_a_warning() {
@@ -17,25 +17,6 @@ fn a_service_that_asks_for_a_resource_by_name_is_accepted_with_a_warning() {
     let spec: ServiceSpec = serde_json::from_str(&spec).unwrap();
     let wanted = spec.task_template.resources.generic();
     assert_eq!(wanted, [("gpu=a".to_owned(), 1)].into());
-}
-
-#[test]
-fn a_singleton_that_may_depend_on_one_other_machine_causes_a_warning() {
-    let warns = |members: &[u8], constraint: &str| {
-        let (mut known, mut out) = knowledge(1, members, at(0, 1_000));
-        let worker = meet(&mut known, 2);
-        demote(&mut known, worker);
-        let placement = format!(r#"{{"Constraints":["node.id{constraint}{worker}"]}}"#);
-        let task = format!(r#"{{"ContainerSpec":{{"Image":"a"}},"Placement":{placement}}}"#);
-        let labels = r#"{"shoal.singleton":"true"}"#;
-        let spec = format!(r#"{{"Name":"bot","Labels":{labels},"TaskTemplate":{task}}}"#);
-        let draft = draft_create(&known, &mut out, &spec).unwrap();
-        draft.warnings.concat().contains("workers don't vote")
-    };
-    assert!(warns(&[1, 2], "=="));
-    assert!(warns(&[1, 2, 3], "=="));
-    assert!(!warns(&[1, 2, 3, 4], "=="), "three managers");
-    assert!(!warns(&[1, 2], "!="), "no worker may run it");
 }
 
 /// As on Swarm, a constraint may have any key.
