@@ -65,7 +65,7 @@ pub(super) fn of(
         node,
         now,
         has_majority: left * 2 > voters.voters.len(),
-        stops_leases: voters.voters.len() > 2 && voters.enough,
+        voters,
     };
     let mut all = BTreeMap::<Loss, Vec<&str>>::new();
     for (name, app) in apps.iter().filter(|_| node.status != NodeStatus::Down) {
@@ -92,8 +92,12 @@ struct Death<'a> {
     node: &'a NodeView,
     now: u64,
     has_majority: bool,
-    /// Whether the loss of the majority would stop tasks on other machines. Of two voters, each keeps its own.
-    stops_leases: bool,
+    voters: &'a Voters,
+}
+
+/// Whether the loss of the majority would end the leases of the node with this id. Of two voters, each keeps its own.
+fn needs_majority(voters: &Voters, id: &str) -> bool {
+    voters.enough && (voters.voters.len() > 2 || voters.voters.iter().all(|one| one.id != id))
 }
 
 impl Death<'_> {
@@ -144,7 +148,10 @@ impl Death<'_> {
                 .filter(counts)
                 .all(|node| node == self.node.id);
             if !self.has_majority
-                && (is_only_here || self.stops_leases)
+                && (is_only_here
+                    || app
+                        .nodes_of(service)
+                        .any(|node| needs_majority(self.voters, &node.to_string())))
                 && spec.needs_lease()
                 && !spec.is_per_zone()
             {
@@ -184,6 +191,18 @@ mod tests {
     use shoal_api_types::protection::{CopyStatus, VolumeStatus};
 
     use super::*;
+
+    #[test]
+    fn a_worker_loses_its_leases_with_one_of_two_voters() {
+        let voters = |ids: &[&str]| {
+            let all = Vec::from_iter(ids.iter().map(|id| json!({"ID": id})));
+            serde_json::from_value(json!({"Enough": true, "Voters": all})).unwrap()
+        };
+        assert!(needs_majority(&voters(&["a"]), "worker"));
+        assert!(needs_majority(&voters(&["a", "b"]), "worker"));
+        assert!(!needs_majority(&voters(&["a", "b"]), "b"));
+        assert!(needs_majority(&voters(&["a", "b", "c"]), "b"));
+    }
 
     #[test]
     fn the_loss_of_data_depends_on_what_could_be_restored_now() {
@@ -226,7 +245,7 @@ mod tests {
                 node: &node,
                 now: 1_000,
                 has_majority,
-                stops_leases: true,
+                voters: &Voters::default(),
             };
             assert_eq!(death.data(&app), Some(expected));
         }
