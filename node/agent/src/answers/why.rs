@@ -98,6 +98,8 @@ fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Why {
             hostname: node.map(|node| node.hostname.clone()),
         })
     };
+    let lease = lease.map(str::to_owned);
+    let lease = lease.or_else(|| lease_of(view, one.service));
     let tasks = tasks_of(one, view);
     let owner = one.nodes.iter().find(|node| node.is_owner);
     let node = |node: &NodeExplanation| {
@@ -112,14 +114,15 @@ fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Why {
             has_no_next: one.without_next.is_some(),
             is_next: one.next.as_ref() == Some(&node.node),
             runs_it: own.clone().any(|task| task.state == TaskState::Running),
-            task: own.max_by_key(|task| task.created_at),
+            // The summary says why a task waits for its lease.
+            task: own
+                .max_by_key(|task| task.created_at)
+                .filter(|_| lease.is_none()),
             draws_at: known.map_or(Duration::ZERO, |known| known.draws_at),
         };
         node_object(node, &role)
     };
-    let nodes = one.nodes.iter().map(node).chain(down(one, view));
-    let lease = lease.map(str::to_owned);
-    let lease = lease.or_else(|| lease_of(view, one.service));
+    let nodes = one.nodes.iter().map(node).chain(down(one, view)).collect();
     Why {
         service: one.service_name.clone(),
         service_id: one.service.to_string(),
@@ -131,7 +134,7 @@ fn object(one: &Explanation, view: &ClusterView, lease: Option<&str>) -> Why {
         rung: one.rung,
         summary: summary(one, view, lease.as_deref()),
         lease,
-        nodes: nodes.collect(),
+        nodes,
         ..Default::default()
     }
 }
@@ -289,7 +292,8 @@ mod tests {
             ),
             (TaskState::Preparing, "does not run it yet"),
             (TaskState::Rejected, "does not run it yet (no secret)"),
-            (TaskState::Complete, "has run it to its end"),
+            (TaskState::Complete, "has completed it"),
+            (TaskState::Failed, "its last task has failed"),
         ] {
             let mut task = task(1, 1, 1, 1);
             let report = Arc::make_mut(&mut task.report);

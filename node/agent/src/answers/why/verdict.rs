@@ -62,7 +62,8 @@ fn why_idle(task: Option<&TaskReport>) -> String {
         return "does not run it yet".to_owned();
     };
     match (task.state, task.error.as_str(), task.message.as_str()) {
-        (TaskState::Complete, ..) => "has run it to its end".to_owned(),
+        (TaskState::Complete, ..) => "has completed it".to_owned(),
+        (TaskState::Failed, ..) => "its last task has failed".to_owned(),
         (TaskState::Shutdown, ..) | (_, "", "") => why_idle(None),
         (_, "", reason) | (_, reason, _) => {
             format!("does not run it yet ({})", view::harmless(reason))
