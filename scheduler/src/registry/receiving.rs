@@ -213,7 +213,7 @@ impl Registry {
         Ok(self.take_in(signed.clone()))
     }
 
-    /// Whether this node would refuse the write because of its author. Entries about trust are left out.
+    /// Whether this node would refuse the write because of its author. Always false for entries about trust.
     pub(crate) fn is_void_order(&self, signed: &Signed) -> bool {
         !signed.write.key.says_whom_to_trust() && self.check_author(signed).is_err()
     }

@@ -102,8 +102,8 @@ pub(super) fn lone_rebel(world: &World) -> Option<usize> {
         .map(|(rebel, _)| rebel)
 }
 
-/// The machine that has demoted the one that has removed it, if all others have joined that one since. They can't decide,
-/// because it does not know them. So a person resets it.
+/// Returns A, if A has demoted B while B has removed A, and all others have joined B since. A knows none of them, so they
+/// can't decide, and a person resets A.
 pub(super) fn left_behind(world: &World) -> Option<usize> {
     let running = world.running();
     let is_known = |trust: &Trust, node: &NodeId| trust.key_of(node).is_some();

@@ -353,7 +353,7 @@ fn slots_seen(
     let see = |slot: Slot| {
         let mut seen = tasks.get(&slot).cloned().unwrap_or_default();
         let owner = owners.get(&(service, slot));
-        // A slot that is not in the plan yet doesn't count as a slot without an owner.
+        // A numbered slot that the plan lacks will get an owner. So may a living node's slot, if a plan is being made.
         seen.has_owner = match owner {
             // A paused node keeps its tasks, so its slot must not delay the update.
             Some(Some(owner)) if seen.runs && desired.is_paused(owner) => {
