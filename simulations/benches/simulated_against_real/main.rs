@@ -29,6 +29,8 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 const REPLICAS_PER_NODE: usize = 2;
 /// After this time, the connections and caches of a new cluster no longer change.
 const SETTLE: Duration = Duration::from_secs(20);
+/// How long a machine stays off. One that returns sooner counts as falsely accused, and its next death is checked for longer.
+const OFF: Duration = Duration::from_secs(6);
 /// The length of each time window in which idle traffic is counted.
 const WINDOW: Duration = Duration::from_secs(10);
 /// If other programs send more bytes per second than this over the loopback interface, the benchmark prints a warning.
@@ -45,6 +47,11 @@ pub(crate) struct Options {
     nodes: Vec<usize>,
     /// The folder for the CSV files.
     out: PathBuf,
+}
+
+/// How many tasks a node that had this many runs at least after its return. They may be other slots than before.
+pub(crate) fn tasks_after_return(before: usize) -> usize {
+    before.min(REPLICAS_PER_NODE)
 }
 
 fn main() -> ExitCode {

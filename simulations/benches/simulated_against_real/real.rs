@@ -183,8 +183,9 @@ impl Bench<'_> {
             self.add(Quantity::CutToReplaced, replaced.map(|at| at - start));
         }
         self.note_starts(stamps, start, Starts::Few);
+        std::thread::sleep(crate::OFF);
         let start = self.start_agent(victim);
-        look(LIMIT, || began(stamps, &lost, start, |node| node == id));
+        look(LIMIT, || got_share(stamps, &id, lost.len(), start));
     }
 
     fn measure_return(&mut self, node: usize, stamps: &Stamps) {
@@ -194,10 +195,10 @@ impl Bench<'_> {
         self.cluster[node].signal(nix::sys::signal::Signal::SIGINT);
         self.cluster[node].wait_end(LIMIT);
         look(LIMIT, || began(stamps, &share, start, |node| node != id));
-        std::thread::sleep(Duration::from_secs(2));
+        std::thread::sleep(crate::OFF);
         let start = self.start_agent(node);
         if !share.is_empty() {
-            let back = look(LIMIT, || began(stamps, &share, start, |node| node == id));
+            let back = look(LIMIT, || got_share(stamps, &id, share.len(), start));
             self.add(Quantity::ReturnToShare, back.map(|at| at - start));
         }
         self.note_starts(stamps, start, Starts::Few);
@@ -254,6 +255,16 @@ fn began(
         }
     }
     (first.len() == slots.len()).then(|| latest(first.into_values()))
+}
+
+/// The time at which a node that has returned at `since` runs its share. It had `before` tasks.
+fn got_share(stamps: &Stamps, node: &str, before: usize, since: Moment) -> Option<Moment> {
+    let own = stamps
+        .since(since)
+        .into_iter()
+        .filter(|stamp| stamp.node == node);
+    let mut times = std::iter::once(since).chain(own.map(|stamp| stamp.at));
+    times.nth(crate::tasks_after_return(before))
 }
 
 fn latest(times: impl Iterator<Item = Moment>) -> Moment {

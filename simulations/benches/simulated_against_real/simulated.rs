@@ -189,9 +189,11 @@ impl Run<'_> {
         if let Some(replaced) = replaced.filter(|_| !lost.is_empty()) {
             self.add(Quantity::CutToReplaced, replaced.as_secs_f64());
         }
+        self.world.run_for(crate::OFF);
         self.world.boot(victim);
-        self.world
-            .run_until(LIMIT, |world| slots(world, |at| at == victim) == lost);
+        self.world.run_until(LIMIT, |world| {
+            slots(world, |at| at == victim).len() >= crate::tasks_after_return(lost.len())
+        });
         self.world.run_for(SETTLE);
     }
 
@@ -204,7 +206,7 @@ impl Run<'_> {
         self.world.run_until(LIMIT, |world| {
             slots(world, |at| at != node).is_superset(&share)
         });
-        self.world.run_for(Duration::from_secs(2));
+        self.world.run_for(crate::OFF);
         let start = self.world.now();
         // The agent's process needs some time before its peer begins to work.
         let (low, high) = (*inputs.agent.start(), *inputs.agent.end());
@@ -214,7 +216,7 @@ impl Run<'_> {
         self.world.boot(node);
         if !share.is_empty() {
             self.record_until(Quantity::ReturnToShare, start, |world| {
-                slots(world, |at| at == node).is_superset(&share)
+                slots(world, |at| at == node).len() >= crate::tasks_after_return(share.len())
             });
         }
     }
