@@ -91,6 +91,16 @@ pub enum PlantedBug {
     SpareVotesAlone,
     /// A task that waits for its lease does not count as trouble. Breaks: lasting trouble raises an alarm.
     WaitingTaskUnnoticed,
+    /// A replica of a mirrored volume takes over because its own header lists it. Breaks: no flushed write is lost.
+    StaleReplicaTakesOver,
+    /// A flush returns before the voters know that a replica was dropped. Found by the model in `tests/model/`.
+    DropNotAwaited,
+    /// New voters vote alone without the records of mirrored volumes. Found like `DropNotAwaited`.
+    RecordsNotHandedOver,
+    /// A replica acknowledges a flush that it has not made. Found by the power cuts in `node/mirror/tests/`.
+    ReplicaSkipsFlush,
+    /// A flush returns before the replicas have answered. Found like `ReplicaSkipsFlush`.
+    FlushAnsweredEarly,
 }
 
 #[cfg(feature = "bugs")]

@@ -10,7 +10,7 @@ function state(volume) {
   return volume.BackedUpAt && isFine ? ["backed up", "good"] : ["not protected", "warn"];
 }
 
-function Volume({ volume, now }) {
+function Volume({ volume, mirror, now }) {
   const [words, tone] = state(volume);
   const ago = (time) => (time ? `${span(now - time)} ago` : "never");
   const copy = (one) => {
@@ -22,6 +22,7 @@ function Volume({ volume, now }) {
     <p class="faint">${volume.Service}.${volume.Slot} on ${volume.Node}</p>
     ${volume.Trouble && html`<p class="banner bad">${volume.Trouble}</p>`}
     <dl>
+      ${mirror && html`<dt>Mirror</dt><dd>${mirror.Replicas.join(", ") || "writes are on one disk only"}</dd>`}
       ${volume.Copies.map(copy)}
       <dt>Backup</dt><dd>${volume.IsBackupDamaged ? "damaged" : ago(volume.BackedUpAt)}</dd>
       <dt>Verified</dt><dd>${ago(volume.VerifiedAt)}</dd>
@@ -30,10 +31,10 @@ function Volume({ volume, now }) {
 }
 
 export function Data({ overview }) {
-  const { Volumes = [], LeftOut = [], Schedule } = overview.Protection ?? {};
+  const { Volumes = [], LeftOut = [], Mirrors = {}, Schedule } = overview.Protection ?? {};
   return html`
     ${!Schedule && html`<p>No backups are scheduled. See <code>shoal backup schedule --help</code>.</p>`}
     ${LeftOut.map((one) => html`<p class="banner warn">Copies and backups leave out ${one.Name} of ${one.Service}: ${one.Reason}</p>`)}
     ${Volumes.length === 0 && html`<p>No service has a volume.</p>`}
-    <div class="cards">${byName(Volumes).map((volume) => html`<${Volume} volume=${volume} now=${overview.Time} />`)}</div>`;
+    <div class="cards">${byName(Volumes).map((volume) => html`<${Volume} volume=${volume} mirror=${Mirrors[volume.Name]} now=${overview.Time} />`)}</div>`;
 }

@@ -11,7 +11,7 @@ fn main() -> ExitCode {
     if let Some(code) = shoal::demo::dispatch(std::env::args_os()) {
         return code;
     }
-    // So does the process that connects rsync to the agent.
+    // So do the process that connects rsync to the agent, and the helper for mirrored volumes.
     if let Some(code) = shoal::storage::dispatch(std::env::args_os()) {
         return code;
     }

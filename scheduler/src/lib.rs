@@ -49,6 +49,7 @@ pub mod generic;
 pub mod gossip;
 pub mod job;
 pub mod lease;
+pub mod mirror;
 pub mod observed;
 pub mod order;
 pub mod payload;

@@ -159,6 +159,12 @@ pub const CATALOG: &[Entry] = &[
         what: "a task that waits for its lease raises no alarm",
         rule: "lasting trouble raises an alarm",
     },
+    Entry {
+        bug: PlantedBug::StaleReplicaTakesOver,
+        name: "stale-replica-takes-over",
+        what: "a replica of mirrored volumes takes over although the voters have dropped it",
+        rule: "a mirror loses no flushed write",
+    },
 ];
 
 /// Whether this build contains the bugs.

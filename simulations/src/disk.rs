@@ -11,7 +11,7 @@ use rand::{Rng, RngExt};
 use shoal_membership::{Addresses, NodeId};
 use shoal_scheduler::{
     lease::{Kept, VoterId, Voters},
-    peer::{Batch, Memory, Ticket},
+    peer::{Batch, Memory, MoreVotes, Ticket},
     registry::{Actor, Key, SignedBytes, kind},
 };
 
@@ -29,10 +29,12 @@ pub struct Disk {
     silences: BTreeMap<NodeId, Duration>,
     /// The state of the voter for leases. It is in a file of its own, which a damaged store does not affect.
     voter: Kept,
-    /// The state of the voter of the zone, in the same file.
-    pub(crate) zone_votes: Vec<u8>,
+    /// The rest of that file.
+    pub(crate) more_votes: MoreVotes,
+    /// The replicas of mirrored images.
+    pub(crate) replicas: BTreeMap<String, crate::replica::Replica>,
     /// A new state of the voter that has not reached the disk yet.
-    next_voter: std::collections::VecDeque<(Ticket, Kept, Vec<u8>)>,
+    next_voter: std::collections::VecDeque<(Ticket, Kept, MoreVotes)>,
     /// Requests that have not reached the disk yet, in order.
     pending: VecDeque<(Ticket, Batch)>,
     /// How long a request takes.
@@ -64,7 +66,8 @@ impl Disk {
             members: imbl::OrdMap::new(),
             silences: BTreeMap::new(),
             voter: Kept::new(generation),
-            zone_votes: Vec::new(),
+            more_votes: MoreVotes::default(),
+            replicas: BTreeMap::new(),
             next_voter: Default::default(),
             pending: VecDeque::new(),
             delay: Self::DELAY,
@@ -94,10 +97,10 @@ impl Disk {
     /// Ends all pending requests when the agent or the whole machine stops. A random number of them still reach the
     /// disk, and no result is reported. Returns whether a power cut has damaged the store.
     pub(crate) fn interrupt(&mut self, is_power_cut: bool, rng: &mut impl Rng) -> bool {
-        if let Some((_, kept, zone)) = std::mem::take(&mut self.next_voter).pop_front()
+        if let Some((_, kept, more)) = std::mem::take(&mut self.next_voter).pop_front()
             && rng.random_bool(0.5)
         {
-            let _ = self.replace_voter(kept, zone);
+            let _ = self.replace_voter(kept, more);
         }
         if self.pending.is_empty() {
             return false;
@@ -155,19 +158,19 @@ impl Disk {
     }
 
     /// Begins to write a new state of the voter.
-    pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept, zone: Vec<u8>) {
-        self.next_voter.push_back((ticket, kept, zone));
+    pub(crate) fn keep(&mut self, ticket: Ticket, kept: Kept, more: MoreVotes) {
+        self.next_voter.push_back((ticket, kept, more));
     }
 
     /// Writes the new state of the voter, and returns the result.
     pub(crate) fn finish_keeping(&mut self) -> Option<(Ticket, Result<(), String>)> {
-        let (ticket, kept, zone) = self.next_voter.pop_front()?;
-        Some((ticket, self.replace_voter(kept, zone)))
+        let (ticket, kept, more) = self.next_voter.pop_front()?;
+        Some((ticket, self.replace_voter(kept, more)))
     }
 
-    fn replace_voter(&mut self, kept: Kept, zone: Vec<u8>) -> Result<(), String> {
+    fn replace_voter(&mut self, kept: Kept, more: MoreVotes) -> Result<(), String> {
         self.use_space()?;
-        (self.voter, self.zone_votes) = (kept, zone);
+        (self.voter, self.more_votes) = (kept, more);
         Ok(())
     }
 
@@ -196,7 +199,8 @@ impl Disk {
         self.members = earlier.members.clone();
         self.silences = earlier.silences.clone();
         self.voter = earlier.voter.clone();
-        self.zone_votes.clone_from(&earlier.zone_votes);
+        self.more_votes.clone_from(&earlier.more_votes);
+        self.replicas.clone_from(&earlier.replicas);
         self.next_voter.clear();
         self.pending.clear();
     }

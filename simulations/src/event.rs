@@ -25,6 +25,8 @@ pub(crate) enum EventKind {
     Copied(Box<VolumeCopy>),
     /// The work with snapshots that has this ticket ends.
     Snapshot(Ticket, Box<SnapshotJob>),
+    /// The agent looks after its mirrored images.
+    Mirrors,
     /// A machine that asked to join learns that it was admitted.
     Welcome(Box<Welcome>),
     /// The machine with this number refused a connection of this machine, because it does not know this machine's key

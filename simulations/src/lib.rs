@@ -36,6 +36,7 @@ mod queue;
 mod reach;
 #[cfg(feature = "experiments")]
 pub mod replay;
+mod replica;
 #[cfg(feature = "experiments")]
 pub mod report;
 #[cfg(feature = "experiments")]

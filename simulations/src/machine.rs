@@ -51,6 +51,9 @@ pub struct Machine {
     pub(crate) set_aside: Option<String>,
     /// The work with snapshots that the agent does now.
     pub(crate) snapshot_jobs: BTreeSet<Ticket>,
+    /// The helpers of mirrored images, and the run of the agent that looks after them.
+    pub(crate) helpers: BTreeMap<String, crate::replica::Helper>,
+    pub(crate) supervised_in: u64,
     /// The leases that the agent's last run has granted. The next run can use them until the next power cut.
     pub(crate) granted: Option<Granted>,
     /// The number of the agent's current run. It goes up with each start and stop, so that no event for an earlier run
@@ -132,6 +135,8 @@ pub(crate) enum Origin {
     Sent,
     /// A snapshot has the same data.
     Saved,
+    /// The data has gone into a mirror, which is not mounted here.
+    Mirrored,
 }
 
 impl Machine {
@@ -151,6 +156,8 @@ impl Machine {
             snapshots: BTreeMap::new(),
             set_aside: None,
             snapshot_jobs: BTreeSet::new(),
+            helpers: BTreeMap::new(),
+            supervised_in: 0,
             granted: None,
             life: 0,
             reboots: 0,
@@ -323,10 +330,10 @@ impl Machine {
         memory.tasks = found.collect();
         memory.granted = self.granted.take();
         memory.reboots = self.reboots;
-        self.peer = Some(Peer::with_zone_votes(
+        self.peer = Some(Peer::with_more_votes(
             config,
             memory,
-            &self.disk.zone_votes,
+            &self.disk.more_votes,
             now,
         ));
     }

@@ -4,6 +4,7 @@ mod effects;
 mod fences;
 pub(crate) mod hacked;
 mod joining;
+mod mirrors;
 pub(crate) mod observing;
 mod orders;
 pub(crate) mod plans;

@@ -9,7 +9,7 @@ use shoal_options::agent::{AgentArgs, ProfileChoice};
 use shoal_runtime as runtime;
 use shoal_scheduler::{
     observed::PlainVerifier,
-    peer::{Config, Memory, Peer, Timing},
+    peer::{Config, Memory, MoreVotes, Peer, Timing},
     placement::LoadCaps,
     recording::{Agent, Journal},
     task::TaskState,
@@ -48,7 +48,7 @@ impl Start {
         contained: Vec<runtime::FoundTask>,
     ) -> Result<(Owner, Sources<'a>, ServerTask), String> {
         let members = self.known_members(&frontend.endpoint);
-        let (store, memory, zone_votes) = self.recall(entered, contained).await?;
+        let (store, memory, more_votes) = self.recall(entered, contained).await?;
         let (inputs, input_queue) = mpsc::channel(QUEUE);
         let (moves, moving) = mpsc::channel(1);
         let networks = self.engine.networks();
@@ -75,7 +75,7 @@ impl Start {
         let config = peer_config(&self.args, secret, entered, addresses, frontend.facts)?;
         let owner = Owner {
             journal: journal(frontend.endpoint.run(), &config, &memory),
-            peer: Peer::with_zone_votes(config, memory, &zone_votes, self.clock.now()),
+            peer: Peer::with_more_votes(config, memory, &more_votes, self.clock.now()),
             clock: self.clock,
             endpoint: frontend.endpoint,
             disk,
@@ -137,8 +137,8 @@ impl Start {
         &self,
         entered: &Entered,
         contained: Vec<runtime::FoundTask>,
-    ) -> Result<(Store, Memory, Vec<u8>), String> {
-        let (store, memory, zone_votes) =
+    ) -> Result<(Store, Memory, MoreVotes), String> {
+        let (store, memory, more_votes) =
             saved_state::open_store(&self.args.data_dir, &self.identity, entered)?;
         let wall = self.clock.now().wall;
         let mut tasks = self.runtimes.adopt(wall).await;
@@ -149,7 +149,7 @@ impl Start {
             granted: granted::take(&self.files_folder),
             ..memory
         };
-        Ok((store, memory, zone_votes))
+        Ok((store, memory, more_votes))
     }
 }
 

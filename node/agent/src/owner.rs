@@ -154,6 +154,9 @@ impl Owner {
     pub(super) async fn run(mut self, mut sources: Sources<'_>) -> (Ended, DiskThread) {
         let mut claims = self.floating.claims();
         let mut findings = self.storage.findings();
+        for image in self.storage.find_images() {
+            self.peer.report_finding(image);
+        }
         let mut data_report = self.storage.resume(DataState::of(&self.peer));
         self.carry_out();
         let mut pace = tokio::time::interval(VIEW_PACE);

@@ -119,6 +119,12 @@ pub struct FoundSnapshot {
 #[serde(rename_all_fields = "PascalCase")]
 #[non_exhaustive]
 pub enum DataJob {
+    /// Check that the cluster could mirror these volumes of the node. Each comes with its folder. The answer is empty.
+    CheckMirror {
+        volumes: Vec<(String, Option<String>)>,
+    },
+    /// Answer: whether the node has yet to copy one of these volumes out of an image.
+    IsLeavingMirror { image: String, volumes: Vec<String> },
     /// Make snapshots of all data of the services with these names, from one moment. Answer: a list of `MadeSnapshot`.
     CreateSnapshots {
         services: Vec<String>,

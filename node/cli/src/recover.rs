@@ -97,6 +97,9 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
         match data.step {
             Step::Stay => session.out.line(&format!("Nothing to do for {words}"))?,
             Step::Alone | Step::Blocked(Obstacle::NoMajority) => {}
+            Step::AwaitReturn | Step::TakeOver if data.mirror.is_some() => {
+                session.out.line(&words)?
+            }
             Step::AwaitReturn => {
                 return Err(CliError::failed(format!(
                     "the machine with the data of {name} is still making its last copy. Try again in a moment"
@@ -127,7 +130,7 @@ fn wanted_restore(data: &CopiedData) -> Option<(String, Option<String>)> {
         data.step,
         Step::AwaitReturn
             | Step::AwaitHealth
-            | Step::Blocked(Obstacle::Manual | Obstacle::NoMajority)
+            | Step::Blocked(Obstacle::Manual | Obstacle::NoMajority | Obstacle::NoReplica)
     );
     waits.then_some((data.restorable.clone()?, data.standby.clone()))
 }

@@ -18,14 +18,10 @@ use std::{
 use shoal_host::entropy;
 use tokio::net::{UnixListener, UnixStream};
 
-const SUBCOMMAND: &str = "__carry";
+pub(crate) const SUBCOMMAND: &str = "__carry";
 
-/// Runs `shoal __carry NAME`. Returns `None` for all other command lines.
-pub fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
-    let mut arguments = arguments.into_iter().skip(1);
-    if arguments.next()? != SUBCOMMAND {
-        return None;
-    }
+/// Runs `shoal __carry NAME`.
+pub(crate) fn run(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> {
     // rsync reports a connection that ends too early.
     Some(match carry(arguments.next()?.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,

@@ -150,6 +150,14 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
             json!(returning::is_chosen(&shared.existing(&volume).await?.data))
         }
         DataJob::AwaitEdit { secret } => json!(crate::edits::arrival(shared, &secret).await),
+        DataJob::CheckMirror { volumes } => {
+            json!(crate::mirrored::fitness::check(shared, volumes).await?)
+        }
+        DataJob::IsLeavingMirror { image, volumes } => json!(
+            shared
+                .mirror(&image)
+                .map_or(Ok(false), |mirror| mirror.serves_any(&volumes))?
+        ),
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

@@ -19,6 +19,7 @@ mod edits;
 mod files;
 pub mod images;
 mod locating;
+mod mirrored;
 mod pinning;
 mod receiving;
 mod repository;
@@ -45,7 +46,6 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-pub use carrier::dispatch;
 pub use edits::EditedFiles;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
@@ -77,6 +77,18 @@ const PARALLEL_SNAPSHOTS_MAX: usize = 2;
 /// The maximum number of findings that wait for the peer.
 const FINDINGS_MAX: usize = 64;
 const SCRATCH: &str = "snapshot-scratch";
+
+/// Runs `shoal __carry` or `shoal __mirror`. Returns `None` for all other command lines.
+pub fn dispatch(
+    arguments: impl IntoIterator<Item = std::ffi::OsString>,
+) -> Option<std::process::ExitCode> {
+    let mut arguments = arguments.into_iter().skip(1);
+    match arguments.next()?.to_str()? {
+        carrier::SUBCOMMAND => carrier::run(arguments),
+        mirrored::supervising::SUBCOMMAND => mirrored::supervising::become_helper(arguments),
+        _ => None,
+    }
+}
 
 /// What the storage needs from the agent.
 pub struct StorageSettings {
@@ -132,6 +144,8 @@ struct Shared {
     long_pauses: Mutex<BTreeMap<String, snapshots::taking::LongPause>>,
     /// The mirrors, by the names of the volumes in a snapshot.
     mirrors: Mutex<BTreeMap<Vec<String>, snapshots::mirroring::Mirrors>>,
+    /// The images of mirrored volumes, by their names.
+    mirrored: Mutex<BTreeMap<String, Arc<mirrored::Mirror>>>,
     creating_key: tokio::sync::Mutex<()>,
     turns: Turns,
     overview: watch::Sender<DataOverview>,
@@ -192,6 +206,7 @@ impl Storage {
             reserved: Mutex::default(),
             commanded: Arc::default(),
             long_pauses: Mutex::default(),
+            mirrored: Mutex::default(),
             creating_key: Default::default(),
             turns: Turns::default(),
         });
@@ -386,6 +401,11 @@ impl Shared {
     /// The folder with a mirror for each volume that has one.
     fn mirrors_folder(&self) -> PathBuf {
         self.data_dir.join("mirrors")
+    }
+
+    /// The folder with the replicas of mirrored volumes.
+    fn mirrored_folder(&self) -> PathBuf {
+        self.data_dir.join("replicas")
     }
 
     /// The folder for temporary files. The agent empties it when it starts.

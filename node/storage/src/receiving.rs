@@ -152,6 +152,9 @@ impl Receiver<'_> {
         if files::is_empty(&existing.data).map_err(|error| shared.file_failure(name, &error))? {
             return Ok(None);
         }
+        if existing.is_mirrored() && !existing.has_mirror_mounted() {
+            return Ok(Some(existing));
+        }
         let is_copy = CopyMark::of(&existing.data).is_some_and(|mark| {
             let is_sender = mark
                 .sent_by

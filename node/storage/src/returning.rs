@@ -87,7 +87,8 @@ pub(crate) async fn run(storage: &Storage) {
         release_names(shared, &view, &mut released).await;
         attempts.retain(|name, _| copied.iter().any(|data| data.name == *name));
         for data in &copied {
-            let displaced = Displaced::of(&view, data).filter(|_| shared.has_engine());
+            let displaced =
+                Displaced::of(&view, data).filter(|_| shared.has_engine() && data.mirror.is_none());
             if attempts
                 .entry(data.name.clone())
                 .or_default()

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     LOCKED, Shared, Storage,
     backups::{images, scheduled, secrets, volumes},
-    locked,
+    locked, mirrored,
     receiving::Receiver,
     sharing,
     snapshots::{self, keeping, repairing},
@@ -107,7 +107,7 @@ impl Turns {
 
 /// Serves a request, or tells its sender why it is refused.
 async fn serve(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     from: NodeId,
     request: Result<Request, CopyFailure>,
     mut send: SendStream,
@@ -157,6 +157,12 @@ async fn serve(
             }) => snapshots::serve(shared, &folder, &authorization, rate, send, &mut recv).await,
             Ok(Request::Mount { volume }) => {
                 sharing::serve(shared, from, &volume, send, &mut recv).await
+            }
+            Ok(Request::Mirror { image }) => {
+                mirrored::carrying::serve(shared, &image, send, &mut recv).await
+            }
+            Ok(Request::FitsMirror { size }) => {
+                wire::answer(send, &mirrored::fitness::check_here(shared, size).await).await
             }
             Ok(Request::Kept { repository }) => {
                 wire::answer(send, &repairing::get_ready(shared, &repository).await).await

@@ -173,11 +173,13 @@ impl Images {
 
     async fn fetch(&mut self, shared: &Shared, view: &ClusterView) {
         let (before, mut troubles) = (std::mem::take(&mut self.fetched), BTreeMap::new());
-        for service in view
-            .services
-            .values()
-            .filter(|service| keeps_image(view, service))
-        {
+        for service in view.services.values().filter(|service| {
+            keeps_image(view, service)
+                || service
+                    .spec
+                    .mirror()
+                    .is_some_and(|image| shared.mirror(image).is_some())
+        }) {
             let image = &service.spec.container().image;
             let state = match self.fetched.get(image).or(before.get(image)) {
                 Some(known) if Instant::now() < known.0 => known.clone(),

@@ -92,7 +92,8 @@ fn watched(shared: &Shared, engine: Option<PathBuf>) -> Vec<(Option<LocalVolume>
     let names = overview
         .copied
         .iter()
-        .filter(|one| one.home == me)
+        // A full image is full on all machines, and its helper reports a failed disk.
+        .filter(|one| one.home == me && one.mirror.is_none())
         .flat_map(|one| &one.volumes);
     let volumes = names
         .filter_map(|name| shared.expected_volume(name))

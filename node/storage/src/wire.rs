@@ -136,6 +136,10 @@ pub(super) enum Request {
     Origin { slot: String },
     /// Connect to the server of a shared volume. The answer is empty. The bytes of a session follow.
     Mount { volume: String },
+    /// Connect to the helper with a replica of this image. The answer is empty. The bytes of a session follow.
+    Mirror { image: String },
+    /// Check that there could be a replica of so many bytes. The answer is empty.
+    FitsMirror { size: u64 },
 }
 
 pub(super) fn is_about_volumes(header: &StreamHeader) -> bool {
@@ -189,8 +193,8 @@ impl Call {
         header.extend(serde_json::to_vec(request).unwrap_or_default());
         match shared.calls.open(to, StreamHeader(header)).await {
             Ok((mut send, recv)) => {
-                // Tasks wait for the bytes of a shared volume.
-                if !matches!(request, Request::Mount { .. }) {
+                // Tasks wait for the bytes of shared and mirrored volumes.
+                if !matches!(request, Request::Mount { .. } | Request::Mirror { .. }) {
                     send.yield_to_others();
                 }
                 Ok(Self { send, recv, node })

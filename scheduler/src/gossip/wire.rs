@@ -139,6 +139,8 @@ pub enum Query {
         /// Bucket digests of the observed state.
         observed: Vec<u64>,
     },
+    /// Asks a voter about mirrored volumes. The answer is a [`RecordAnswer`](crate::mirror::RecordAnswer).
+    Records(Box<crate::mirror::RecordQuestion>),
     /// A question of a newer version.
     Unknown,
 }
@@ -151,6 +153,7 @@ numbered!(enum Query {
     5 ZoneLease { 1 zone, 2 question },
     6 Relayed(1 envelope),
     7 CompareZone { 1 zone, 2 desired, 3 observed },
+    8 Records(1 question),
 } else Unknown);
 
 /// Leaves of one bucket: (digest of the key, digest of its state).

@@ -1,6 +1,6 @@
 //! What a node reports about its health and its data. Unlike the registry, this needs no write to its disk.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use shoal_membership::{NodeId, numbered, ranked};
 
@@ -34,9 +34,11 @@ pub(crate) struct DataReport {
     pub(crate) other_writers: Vec<(ServiceId, String)>,
     /// Whether the sickness is that of a disk. Then it may be unable to vote for a new lease.
     pub(crate) has_bad_disk: bool,
+    /// Its replicas of mirrored volumes, by the names of their images.
+    pub(crate) images: Vec<(String, ImageReport)>,
 }
 
-numbered!(DataReport { 1 sickness, 2 was_sick, 3 reboots, 4 groups, 5 other_writers, 6 has_bad_disk });
+numbered!(DataReport { 1 sickness, 2 was_sick, 3 reboots, 4 groups, 5 other_writers, 6 has_bad_disk, 7 images });
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupReport {
@@ -65,3 +67,18 @@ pub(crate) struct LastCopy {
 }
 
 numbered!(LastCopy { 1 keeper required, 2 snapshot, 3 taken_at, 4 generation, 5 volumes });
+
+/// A summary of an [`ImageStatus`](crate::mirror::ImageStatus). It only says who should try a takeover, because it may be late.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ImageReport {
+    pub(crate) volumes: BTreeSet<String>,
+    pub(crate) is_current: bool,
+    pub(crate) is_primary: bool,
+    /// The replicas in the latest record that the node knows.
+    pub(crate) current: BTreeSet<NodeId>,
+    pub(crate) refusals: Vec<(NodeId, String)>,
+    pub(crate) trouble: String,
+    pub(crate) set_aside: Vec<String>,
+}
+
+numbered!(ImageReport { 1 volumes, 2 is_current, 3 is_primary, 4 current, 5 refusals, 6 trouble, 7 set_aside });

@@ -147,3 +147,24 @@ pub struct Adopted {
     /// The spec with which the task was started.
     pub spec: Arc<ServiceSpec>,
 }
+
+/// What a driver must store in one file with the state from [`Effect::Keep`](super::Effect::Keep).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MoreVotes {
+    /// The node's state as a voter of its zone.
+    pub zone: Vec<u8>,
+    /// Its records of mirrored volumes.
+    pub records: Vec<u8>,
+}
+
+impl MoreVotes {
+    /// Those of a node without records.
+    #[must_use]
+    pub const fn of_zone(zone: Vec<u8>) -> Self {
+        Self {
+            zone,
+            records: Vec::new(),
+        }
+    }
+}

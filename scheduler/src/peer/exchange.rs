@@ -129,6 +129,12 @@ impl Peer {
                 ticket,
                 (&zone, *question),
             ),
+            Query::Records(question) => self.leases.cluster.record_question(
+                &mut self.known,
+                &mut self.out,
+                (from, Some(ticket)),
+                *question,
+            ),
             Query::Relayed(envelope) if envelope.letter.to != self.me() => {
                 self.calls
                     .pass_on(&self.known, &mut self.out, (from, ticket), envelope)
@@ -177,7 +183,7 @@ impl Peer {
                     bytes: bytes.to_vec(),
                 });
             }
-            (Purpose::Lease | Purpose::ZoneLease, Some(bytes)) => {
+            (Purpose::Lease | Purpose::ZoneLease | Purpose::Records, Some(bytes)) => {
                 unwrapped = self
                     .calls
                     .detours
@@ -186,6 +192,12 @@ impl Peer {
             }
             _ => bytes,
         };
+        if let (Purpose::Records, Some(bytes)) = (call.purpose, bytes) {
+            return self
+                .leases
+                .cluster
+                .records_answered(&mut self.known, call.peer, bytes);
+        }
         let answer = bytes.and_then(|bytes| match open_message::<Answer>(bytes) {
             Ok(answer) => {
                 calls::note_answer_time(&mut self.known, &call);
@@ -220,7 +232,7 @@ impl Peer {
             Purpose::Compare => self.compared(call.peer, answer),
             Purpose::Trade => self.traded(call.peer, answer),
             Purpose::Members => self.members_compared(call.peer, answer),
-            Purpose::TellMembers => {}
+            Purpose::TellMembers | Purpose::Records => {}
             Purpose::PassOn { ticket } => self.out.answer(ticket, &Answer::Busy),
         }
     }
@@ -234,8 +246,10 @@ impl Peer {
             .under_way
             .iter()
             .filter(|(_, call)| {
-                let is_lost = !matches!(call.purpose, Purpose::Lease | Purpose::ZoneLease)
-                    && !presence.is_alive(&call.peer);
+                let is_lost = !matches!(
+                    call.purpose,
+                    Purpose::Lease | Purpose::ZoneLease | Purpose::Records
+                ) && !presence.is_alive(&call.peer);
                 call.deadline <= now || is_lost
             })
             .map(|(ticket, _)| *ticket)

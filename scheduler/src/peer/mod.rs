@@ -53,7 +53,7 @@ mod viewing;
 
 use std::time::Duration;
 
-pub use config::{Adopted, Config, Memory, Timing};
+pub use config::{Adopted, Config, Memory, MoreVotes, Timing};
 pub use effect::{Batch, Effect, JoinDenied, MembershipCheck, TaskStart, VolumeCopy, Welcome};
 pub use input::{Input, TaskChange, Ticket};
 use knowledge::Knowledge;
@@ -111,7 +111,18 @@ impl Peer {
     /// Like [`Self::new`], for a driver that has stored [`Self::zone_votes`].
     #[must_use]
     pub fn with_zone_votes(config: Config, memory: Memory, zone_votes: &[u8], now: Now) -> Self {
-        let mut peer = Self::blank(config, &memory, zone_votes, None, now);
+        Self::with_more_votes(
+            config,
+            memory,
+            &MoreVotes::of_zone(zone_votes.to_vec()),
+            now,
+        )
+    }
+
+    /// Like [`Self::new`], for a driver that has stored [`Self::more_votes`]. Mirrored volumes need that.
+    #[must_use]
+    pub fn with_more_votes(config: Config, memory: Memory, more: &MoreVotes, now: Now) -> Self {
+        let mut peer = Self::blank(config, &memory, more, None, now);
         peer.remember(memory);
         introducing::introduce(&peer.known.desired, &peer.known.config, &mut peer.out);
         peer.poll_all();
@@ -123,7 +134,13 @@ impl Peer {
     /// `incarnation` and `silences` of `memory` are used. Periodic work starts at a random time within its interval.
     #[must_use]
     pub fn awake(config: Config, memory: &Memory, snapshot: &Snapshot, now: Now) -> Self {
-        let mut peer = Self::blank(config, memory, &[], Some(&snapshot.members), now);
+        let mut peer = Self::blank(
+            config,
+            memory,
+            &MoreVotes::default(),
+            Some(&snapshot.members),
+            now,
+        );
         snapshot.restore(&mut peer.known, &mut peer.out, memory);
         if peer.known.desired.catalog.uses_zones() {
             members::distant::zones_changed(&mut peer.known);
@@ -145,7 +162,7 @@ impl Peer {
     fn blank(
         config: Config,
         memory: &Memory,
-        zone_votes: &[u8],
+        more: &MoreVotes,
         snapshot: Option<&shoal_membership::Snapshot>,
         now: Now,
     ) -> Self {
@@ -155,7 +172,7 @@ impl Peer {
             config.secret.node_id(),
             config.seed,
             memory,
-            zone_votes,
+            more,
             &mut out,
             now.boot,
         );

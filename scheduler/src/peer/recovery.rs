@@ -9,9 +9,26 @@ use crate::{
 impl Peer {
     /// Takes a finding about the data on this machine. The next input acts on it.
     pub fn report_finding(&mut self, finding: Finding) {
-        self.running.copying.note(finding);
+        match finding {
+            Finding::Image(name, status) => self.running.mirroring.note(name, *status),
+            other => self.running.copying.note(other),
+        }
         self.known.revisions.own += 1;
         self.known.life.idle_until = None;
+    }
+
+    /// What the driver must do with the images of mirrored volumes. Any input may change this. Other images stay as they are.
+    pub fn duties(&self) -> impl Iterator<Item = (&String, &crate::mirror::Duty)> {
+        self.running.mirroring.duties()
+    }
+
+    /// What the driver must store with each [`Effect::Keep`](super::Effect::Keep).
+    #[must_use]
+    pub fn more_votes(&self) -> super::MoreVotes {
+        super::MoreVotes {
+            zone: self.out.votes.zone.clone(),
+            records: self.out.votes.records.clone(),
+        }
     }
 
     /// What happens to the data of the cluster.

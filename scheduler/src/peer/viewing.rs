@@ -2,6 +2,7 @@
 
 pub(super) mod addresses;
 mod copies;
+mod mirrors;
 pub(super) mod other_zones;
 pub(super) mod recovery;
 mod warnings;

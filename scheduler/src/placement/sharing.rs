@@ -7,7 +7,7 @@ use crate::spec::{DataPolicy, Folder, Mount, MountType, ServiceSpec};
 /// The groups of two or more services, as indices into `specs`. The members of each are sorted by name.
 ///
 /// Only services with at most one replica count. They share a local volume or a folder if at least one of them writes to it. A
-/// folder also counts as shared with the folders below it.
+/// folder also counts as shared with the folders below it. All mirrored volumes of a stack share one image.
 #[must_use]
 pub fn groups(specs: &[&ServiceSpec]) -> Vec<Vec<usize>> {
     groups_with(specs, |_, _| true)
@@ -25,8 +25,11 @@ pub(super) fn groups_with(
         Some((index, *spec, spec.stack().filter(|_| is_single)?))
     });
     let mut users: BTreeMap<(&str, &Path), Vec<(usize, &Mount)>> = BTreeMap::new();
-    let mut sets = Sets::default();
+    let (mut sets, mut mirrors) = (Sets::default(), BTreeMap::new());
     for (index, spec, stack) in members.clone() {
+        if let Some(image) = spec.mirror() {
+            sets.join(index, *mirrors.entry(image).or_insert(index));
+        }
         for mount in spec
             .container()
             .mounts

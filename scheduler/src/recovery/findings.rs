@@ -16,6 +16,8 @@ pub enum Finding {
     Paused(String, Duration),
     /// A user waits for a copy of the data with this name.
     CopyWanted(String),
+    /// The state of the image with this name. The driver must report all that exist before the first input.
+    Image(String, Box<crate::mirror::ImageStatus>),
     /// The machine is about to reboot.
     Reboots,
 }

@@ -1,8 +1,9 @@
 //! The one rule for data with copies whose machine, its home, fails. In this order, the data:
 //!
 //! 1. stays at a healthy home;
-//! 2. leaves a sick home in a last copy, which is made after its tasks have stopped and so has all writes;
-//! 3. is replaced by the newest copy, if it can't be read, or if most voters have missed the home for the whole wait.
+//! 2. goes on from a current replica if it is [mirrored](crate::mirror), and otherwise waits for one or for a user;
+//! 3. leaves a sick home in a last copy, which is made after its tasks have stopped and so has all writes;
+//! 4. is replaced by the newest copy, if it can't be read, or if most voters have missed the home for the whole wait.
 //!
 //! The home, the standby nodes and all that users see evaluate the same function. It only says what should happen.
 //! Leases keep two nodes from writing, even if they see different situations.
@@ -16,13 +17,16 @@ mod words;
 use std::time::Duration;
 
 pub use findings::{DiskFault, Finding, OtherWriter};
-pub use overview::{CopiedData, DataOverview};
+pub use overview::{CopiedData, DataOverview, MirrorState};
 use serde::{Deserialize, Serialize};
 
 use crate::observed::Persistence;
 
 /// The least time that a home gets if it is probably booting. That includes a check of its file systems.
 pub const BOOT_TIME: Duration = Duration::from_secs(300);
+
+/// The time that the home of mirrored data gets after a blackout. A takeover loses nothing, but costs a resync.
+const MIRROR_BOOT_TIME: Duration = Duration::from_secs(10);
 
 /// All that the rule and its words depend on.
 #[derive(Clone, Debug)]
@@ -40,6 +44,16 @@ pub(crate) struct Situation {
     /// The names of the nodes that have a copy, but are down.
     pub(crate) absent_keepers: Vec<String>,
     pub(crate) standby: Standby,
+    /// `None`: the data is not mirrored.
+    pub(crate) replicas: Option<Replicas>,
+}
+
+/// The current replicas on other nodes than the home.
+#[derive(Clone, Debug)]
+pub(crate) struct Replicas {
+    pub(crate) is_one_up: bool,
+    /// The names of the nodes that had one when they went down.
+    pub(crate) absent: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +126,8 @@ pub enum Step {
     Restore,
     /// Nothing happens until this changes.
     Blocked(Obstacle),
+    /// A standby node goes on with its current replica.
+    TakeOver,
 }
 
 /// Why data does not leave a home that has failed.
@@ -128,6 +144,8 @@ pub enum Obstacle {
     NoMajority,
     /// The home can read the data, but could not copy it.
     NoLastCopy,
+    /// The data is mirrored, but no other node that is up has all writes.
+    NoReplica,
 }
 
 impl Situation {
@@ -147,12 +165,20 @@ impl Situation {
         match self.home {
             Home::Sick { persistence, .. } if persistence < enough => Step::AwaitHealth,
             Home::Silent { missed_for, .. } if missed_for < self.wait() => Step::AwaitReturn,
+            _ if self.replicas.is_some() => Step::TakeOver,
             _ if self.is_readable() && !self.has_last_copy() => Step::LastCopy,
             _ => Step::Restore,
         }
     }
 
     fn obstacle(&self) -> Option<Obstacle> {
+        if let Some(replicas) = &self.replicas {
+            return match self.standby {
+                _ if !replicas.is_one_up => Some(Obstacle::NoReplica),
+                Standby::Missing(_) | Standby::Failed(_) => Some(Obstacle::NoStandby),
+                _ => (!self.has_majority).then_some(Obstacle::NoMajority),
+            };
+        }
         Some(match (&self.home, &self.standby) {
             _ if self.copy.is_none() && !self.is_readable() => Obstacle::NoCopy,
             (_, Standby::Missing(_)) => Obstacle::NoStandby,
@@ -193,6 +219,11 @@ impl Situation {
         ) && self.restore_after.is_none()
     }
 
+    /// Whether a restore would drop writes that a node within reach has.
+    pub(crate) fn has_all_writes(&self) -> bool {
+        self.is_readable() || self.replicas.as_ref().is_some_and(|all| all.is_one_up)
+    }
+
     fn has_last_copy(&self) -> bool {
         self.copy.as_ref().is_some_and(|copy| copy.is_last)
     }
@@ -201,6 +232,11 @@ impl Situation {
     pub(crate) fn wait(&self) -> Duration {
         let usual = self.restore_after.unwrap_or_default();
         match self.home {
+            Home::Silent {
+                cause: Silence::Unwitnessed,
+                ..
+            } if self.replicas.is_some() => MIRROR_BOOT_TIME,
+            _ if self.replicas.is_some() => Duration::ZERO,
             Home::Silent {
                 cause: Silence::Sudden,
                 ..

@@ -47,6 +47,33 @@ pub struct CopiedData {
     pub lacks_voters: bool,
     /// The time between two copies, if long pauses have made it longer than its setting.
     pub slowed_to: Option<Duration>,
+    /// `None`: it is not mirrored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorState>,
+}
+
+/// How well mirrored volumes are protected now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct MirrorState {
+    /// The names of the other machines that are up and have all flushed writes.
+    pub replicas: Vec<String>,
+    /// Their number, with the home if it is up.
+    pub disks: usize,
+    /// What is missing, for users.
+    pub trouble: Option<String>,
+}
+
+impl std::fmt::Display for MirrorState {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "mirrored on {} of {} disks",
+            self.disks,
+            crate::mirror::REPLICAS
+        )
+    }
 }
 
 impl DataOverview {
@@ -55,6 +82,15 @@ impl DataOverview {
         self.copied
             .retain(|one| one.services.iter().any(&is_wanted));
         self.other_writers.retain(|(service, _)| is_wanted(service));
+    }
+
+    /// The state of the mirror with this volume.
+    #[must_use]
+    pub fn mirror_of(&self, volume: &str) -> Option<&MirrorState> {
+        self.copied
+            .iter()
+            .filter(|one| one.volumes.iter().any(|name| name == volume))
+            .find_map(|one| one.mirror.as_ref())
     }
 
     /// All that users should know.
@@ -67,6 +103,17 @@ impl DataOverview {
             Some(format!("{} is copied only every {every}, because each copy pauses it for long. A restore may lose that much. To copy more often, give --copy-every, or raise the volume's pause_share", one.name))
         });
         let writers = self.other_writers.iter().map(|(_, words)| words.clone());
-        failing.chain(writers).chain(slowed).collect()
+        let mirrors = self.copied.iter().filter_map(|one| {
+            Some(format!(
+                "mirror of {}: {}",
+                one.name,
+                one.mirror.as_ref()?.trouble.as_ref()?
+            ))
+        });
+        failing
+            .chain(mirrors)
+            .chain(writers)
+            .chain(slowed)
+            .collect()
     }
 }

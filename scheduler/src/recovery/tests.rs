@@ -57,6 +57,7 @@ fn situations() -> Vec<Situation> {
                 }),
                 absent_keepers: Vec::new(),
                 standby: standby.clone(),
+                replicas: None,
             }));
         }
     }
@@ -106,4 +107,30 @@ fn whatever_needs_a_person_says_what_to_do() {
         let has_lease = one.has_majority && one.restore_after.is_some();
         assert!(!words.contains("--force") || !has_lease, "{words}");
     }
+}
+
+#[test]
+fn mirrored_data_leaves_only_for_a_current_replica() {
+    let mut takeovers = 0;
+    for (mut one, is_one_up) in situations()
+        .into_iter()
+        .flat_map(|one| [(one.clone(), false), (one, true)])
+    {
+        one.replicas = Some(Replicas {
+            is_one_up,
+            absent: Vec::new(),
+        });
+        assert!(
+            !matches!(one.step(), Step::Restore | Step::LastCopy),
+            "{one:?}"
+        );
+        if one.step() == Step::TakeOver {
+            assert!(
+                is_one_up && one.has_majority && one.home != Home::Healthy,
+                "{one:?}"
+            );
+            takeovers += 1;
+        }
+    }
+    assert!(takeovers > 0);
 }

@@ -38,6 +38,9 @@ impl Situation {
             cause: Silence::Sudden,
         };
         harmless(&match self.step() {
+            Step::TakeOver => {
+                "within seconds, another machine takes over with all flushed writes".to_owned()
+            }
             Step::AwaitReturn => format!(
                 "after {}, the newest copy is restored on another machine. So far, that is {}",
                 self.wait_text(),
@@ -70,6 +73,17 @@ impl Situation {
         };
         match self.step() {
             Step::Stay => "it stays there".to_owned(),
+            Step::TakeOver => "another machine is taking over, with all flushed writes".to_owned(),
+            Step::Blocked(Obstacle::NoReplica) => self.without_replica(&recover),
+            Step::AwaitHealth | Step::AwaitReturn if self.replicas.is_some() => {
+                "if that lasts, another machine takes over with all flushed writes".to_owned()
+            }
+            Step::Blocked(Obstacle::NoStandby) if self.replicas.is_some() => {
+                format!("no replica can take over: {why}. Solve that, or bring {home} back")
+            }
+            Step::Blocked(Obstacle::NoMajority) if self.replicas.is_some() => format!(
+                "most voters are missing, so nobody knows which replica has all writes. Start them. If they are lost, go on with the replica that is left: {recover} --force"
+            ),
             Step::Alone => format!(
                 "the task can't run while most voters are missing. Start them. If they are off, go on alone without any loss: {recover} --force"
             ),
@@ -117,6 +131,20 @@ impl Situation {
                 "most voters are missing, so only you can restore {copy}. {loss}. If the missing machines are off: {recover} --force"
             ),
         }
+    }
+
+    fn without_replica(&self, recover: &str) -> String {
+        let absent = self.replicas.iter().flat_map(|all| &all.absent);
+        let names =
+            Vec::from_iter(absent.chain([&self.home_name]).map(String::as_str)).join(" or ");
+        let last_resort = match self.copy {
+            _ if self.is_readable() => String::new(),
+            Some(_) => format!(". To go back to {} instead: {recover}", self.copy_text()),
+            None => ". Or restore a backup".to_owned(),
+        };
+        format!(
+            "no other machine that is up has all writes. Bring {names} back: that loses nothing{last_resort}"
+        )
     }
 
     fn copy_text(&self) -> String {

@@ -9,11 +9,12 @@ use super::{DataPolicy, Mount, ServiceSpec, SpecError, quantity};
 /// The beginning of the labels with settings.
 const OWN: &str = "shoal.";
 /// The names of all settings, without [`OWN`].
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
     "before",
     "copies",
     "every",
     "limit",
+    "mirror",
     "pause",
     "pause_share",
     "restore_after",
@@ -162,6 +163,7 @@ impl Mount {
         }
         let is_shared = self.flag("shared")?;
         self.flag("together")?;
+        self.flag("mirror")?;
         self.pause_percent()?;
         let wrong = match (self.read_copies()?, is_shared) {
             (None, false) => return Ok(()),
@@ -196,16 +198,60 @@ impl ServiceSpec {
     /// The image of the services that serve shared volumes. Each agent makes this image itself.
     pub const SERVER_IMAGE: &'static str = "shoal-shared-volume";
 
-    /// The [level of features](crate::view::NodeFacts::feature_level) that has last copies, `together` and `pause_share`.
+    /// The [level of features](crate::view::NodeFacts::feature_level) that has last copies, `mirror`, `together` and `pause_share`.
     pub const RECOVERY_LEVEL: u32 = 4;
 
     /// A setting of this service's volumes that needs [`Self::RECOVERY_LEVEL`].
     #[must_use]
     pub fn recovery_setting(&self) -> Option<&'static str> {
         let mounts = &self.container().mounts;
-        ["together", "pause_share"]
+        ["mirror", "together", "pause_share"]
             .into_iter()
             .find(|name| mounts.iter().any(|mount| mount.setting(name).is_some()))
+    }
+
+    /// The name of the image in which its volumes are [mirrored](crate::mirror). That is the name of its stack.
+    #[must_use]
+    pub fn mirror(&self) -> Option<&str> {
+        let mut mounts = self.container().mounts.iter();
+        let is_asked =
+            mounts.any(|mount| mount.flag("mirror") == Ok(true) && mount.is_local_data());
+        is_asked
+            .then(|| self.stack())
+            .flatten()
+            .filter(|name| Self::may_name_mirror(name))
+    }
+
+    /// Whether a stack with this name can be mirrored. It becomes the name of a folder.
+    #[must_use]
+    pub fn may_name_mirror(name: &str) -> bool {
+        (1..=63).contains(&name.len())
+            && name
+                .chars()
+                .all(|one| one.is_ascii_alphanumeric() || "-_".contains(one))
+    }
+
+    /// Why a volume of this service can't be mirrored, although it asks for that.
+    fn mirror_obstacle(&self, mount: &Mount) -> Option<&'static str> {
+        Some(match mount.copies() {
+            _ if mount.flag("mirror") != Ok(true) || mount.read_only => return None,
+            _ if mount.is_shared() => "a shared volume can't be mirrored",
+            None
+            | Some(Copies {
+                restore_after: None,
+                ..
+            }) => "mirror needs copies, and can't be used with restore_after: never",
+            _ if self.mirror().is_none() => {
+                "mirror needs a stack whose name has only letters, digits, - and _"
+            }
+            _ if self.mode.slots() > 1 => {
+                "a service with mirrored volumes can have only one replica"
+            }
+            _ if self.is_per_zone() || super::namespace::of(&self.name).is_some() => {
+                "services for each zone and services in a namespace can't have mirrored volumes"
+            }
+            _ => return None,
+        })
     }
 
     /// Whether its data asks to be copied, moved and restored together with that of its stack.
@@ -272,7 +318,7 @@ impl ServiceSpec {
     pub fn check_volumes(&self) -> Result<(), SpecError> {
         for mount in &self.container().mounts {
             let has_copies = mount.is_local_data() && mount.copies().is_some();
-            let checked = mount.check_settings().and_then(|()| {
+            let checked = mount.check_settings().and_then(|()| { if let Some(obstacle) = self.mirror_obstacle(mount) { return Err(obstacle.to_owned()); }
                 let wrong = match has_copies {
                     _ if mount.is_shared() && self.container().is_process() => {
                         "only containers can mount a shared volume"

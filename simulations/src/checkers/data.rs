@@ -90,7 +90,10 @@ impl Checker for Data {
                 .or_insert(world.now());
         }
         self.follow_moves(world, machine);
-        writers(own).try_for_each(|(volume, task)| self.wrote(world, machine, volume, task))
+        // A task whose mirror has failed gets only errors.
+        writers(own)
+            .filter(|(volume, _)| own.contents[*volume].origin != Origin::Mirrored)
+            .try_for_each(|(volume, task)| self.wrote(world, machine, volume, task))
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
@@ -267,6 +270,7 @@ impl Data {
             .get(&last.machine)
             .is_some_and(|at| *at + FOUND_WITHIN >= restored_at.unwrap_or(world.now()));
         let may_restore = task.spec.copies().is_some()
+            && task.spec.mirror().is_none()
             && was_missed
             && !is_second
             && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);

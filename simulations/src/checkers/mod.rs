@@ -24,6 +24,7 @@ mod jobs;
 mod kept_running;
 mod limits;
 mod lives;
+mod mirrored;
 mod once;
 mod own_secrets;
 mod placement;
@@ -151,6 +152,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(alarms::Alarms),
         Box::new(data::Data::default()),
         Box::new(copied::Copied),
+        Box::new(mirrored::Mirrored::default()),
     ]
 }
 

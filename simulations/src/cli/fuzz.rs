@@ -43,6 +43,9 @@ pub(crate) struct FuzzArgs {
     /// Skip the seeds whose clusters have no zones
     #[arg(long)]
     zones: bool,
+    /// Skip the seeds without mirrored volumes
+    #[arg(long, conflicts_with = "zones")]
+    mirrors: bool,
     /// Put a known bug back, and stop when a seed has found it (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
     bug: Option<PlantedBug>,
@@ -98,7 +101,9 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                 ..Case::of(seed).with(args.lies.clone())
             };
             let features = Feature::drawn(&case);
-            if args.zones && !features.contains(&Feature::Zones) {
+            if (args.zones && !features.contains(&Feature::Zones))
+                || (args.mirrors && !features.contains(&Feature::Mirror))
+            {
                 continue;
             }
             let run = || bugs::with_planted(args.bug, || fuzz::explore(&case, &features));

@@ -102,7 +102,12 @@ impl Run<'_> {
                 all.push(bot);
             }
         }
-        let copies = json!({"shoal.copies": rng.random_range(1..=2).to_string(), "shoal.every": "20s", "shoal.restore_after": "20s"});
+        let mut copies = json!({"shoal.copies": rng.random_range(1..=2).to_string(), "shoal.every": "20s", "shoal.restore_after": "20s"});
+        if self.has(Feature::Mirror)
+            && self.world.running().len() >= shoal_scheduler::mirror::REPLICAS
+        {
+            copies["shoal.mirror"] = json!("true");
+        }
         for (feature, volume, mut labels) in [
             (Feature::Volumes, "files", json!({})),
             (Feature::Copies, "db", copies),
@@ -162,7 +167,12 @@ pub(super) fn about_an_app(view: &ClusterView, rng: &mut ChaCha8Rng) -> Option<(
         return Some((order, Key::of("move", key.name)));
     }
     let mut spec: Value = app.spec_json.parse().ok()?;
-    if app.spec.name.ends_with("_main") && !app.spec.is_per_zone() && rng.random_bool(0.5) {
+    if let Some(mirror) =
+        spec.pointer_mut("/TaskTemplate/ContainerSpec/Mounts/0/VolumeOptions/Labels/shoal.mirror")
+        && rng.random_bool(0.4)
+    {
+        *mirror = json!((*mirror != "true").to_string());
+    } else if app.spec.name.ends_with("_main") && !app.spec.is_per_zone() && rng.random_bool(0.5) {
         let home = view
             .nodes
             .get(view.homes.get(&(service, Slot::Number(1)))?)?;

@@ -41,6 +41,8 @@ pub enum Feature {
     Sickness,
     /// Single faults hit the healthy cluster before the random ones begin.
     Drills,
+    /// The volume with copies is mirrored, and users turn that off and on. It needs three managers on one LAN.
+    Mirror,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -77,9 +79,13 @@ impl Feature {
         let drawn = shares
             .into_iter()
             .filter(|(_, share)| rng.random_bool(*share));
-        layout
+        let mut all: Vec<Self> = layout
             .into_iter()
             .chain(drawn.map(|(feature, _)| feature))
-            .collect()
+            .collect();
+        let can_mirror =
+            layout.is_none() && all.contains(&Self::Copies) && !all.contains(&Self::Workers);
+        all.extend((can_mirror && rng.random_bool(0.6)).then_some(Self::Mirror));
+        all
     }
 }

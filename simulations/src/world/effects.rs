@@ -25,6 +25,7 @@ impl World {
         {
             self.effect(index, effect);
         }
+        self.plan_mirrors(index);
         let deadline = self.machines[index]
             .peer
             .as_ref()
@@ -62,8 +63,8 @@ impl World {
             }
             Effect::Keep { ticket, kept } => {
                 let machine = &mut self.machines[index];
-                let zone = machine.peer.as_ref().map(|peer| peer.zone_votes().to_vec());
-                machine.disk.keep(ticket, *kept, zone.unwrap_or_default());
+                let more = machine.peer.as_ref().map(|peer| peer.more_votes());
+                machine.disk.keep(ticket, *kept, more.unwrap_or_default());
                 let delay = between(&machine.disk.delay, &mut machine.rng);
                 self.schedule(delay, index, EventKind::Keep);
             }

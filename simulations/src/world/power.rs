@@ -34,6 +34,7 @@ impl World {
         // If the agent was killed after it had learnt of its removal, it learns of the removal again.
         self.machines[index].is_removed = false;
         self.machines[index].start_agent(index, &birth, self.now);
+        self.report_images(index, true);
         self.carry_out(index);
         if self.machines[index].has_sick_disk {
             self.set_disk_sick(index, true);
@@ -47,8 +48,12 @@ impl World {
 
     /// Cuts the machine's power, which also ends its tasks. Returns whether this damaged the store.
     pub fn cut_power(&mut self, index: usize) -> bool {
+        for image in Vec::from_iter(self.machines[index].helpers.keys().cloned()) {
+            self.demote(index, &image);
+        }
         let is_torn = self.end_agent(index, true);
         let machine = &mut self.machines[index];
+        machine.helpers.clear();
         machine.power_cuts += 1;
         machine.granted = None;
         machine.clock.boot(self.now);

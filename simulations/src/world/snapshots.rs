@@ -42,7 +42,7 @@ impl World {
         self.input(index, Input::Snapshot { ticket, result });
     }
 
-    fn reach(&self, from: usize, node: &NodeId) -> Result<usize, CopyFailure> {
+    pub(super) fn reach(&self, from: usize, node: &NodeId) -> Result<usize, CopyFailure> {
         let is_linked = |to: usize| !self.links.is_cut(from, to) && !self.links.is_cut(to, from);
         let to = self.indexes.get(node).copied();
         let to =
@@ -52,7 +52,9 @@ impl World {
 
     fn contents_of(&self, index: usize, job: &SnapshotJob) -> BTreeMap<String, Contents> {
         let names = job.volumes.iter().map(|one| &one.volume.name);
-        let found = names.filter_map(|name| self.machines[index].contents.get_key_value(name));
+        let found = names
+            .filter_map(|name| self.machines[index].contents.get_key_value(name))
+            .filter(|(_, data)| data.origin != Origin::Mirrored);
         found
             .map(|(name, data)| (name.clone(), data.clone()))
             .collect()
@@ -95,9 +97,15 @@ impl World {
             |_, contents| match contents.copy_of.map(|_| contents.origin) {
                 None | Some(Origin::Sent) => true,
                 Some(Origin::Left) => job.work != SnapshotWork::SetAside,
-                Some(Origin::Saved) => false,
+                Some(Origin::Saved | Origin::Mirrored) => false,
             },
         );
+        data.retain(|name, _| {
+            self.machines[index]
+                .helpers
+                .values()
+                .all(|helper| !helper.attached.contains(name))
+        });
         let tasks = self.machines[index].tasks.values();
         let mut mounts = tasks
             .filter(|task| task.is_running)

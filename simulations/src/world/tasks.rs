@@ -141,6 +141,13 @@ impl World {
         let mounts = spec.container().mounts.iter();
         for mount in mounts.filter(|mount| volume::is_owned(&spec, mount)) {
             let name = mount.source.as_str();
+            if machine
+                .contents
+                .get(name)
+                .is_some_and(|data| data.origin == crate::machine::Origin::Mirrored)
+            {
+                return Some(format!("the mirror of volume {name} is not mounted"));
+            }
             let uses_it = |task: &SimTask| {
                 let mut mounts = task.spec.container().mounts.iter();
                 task.is_running && mounts.any(|mount| mount.source == name)

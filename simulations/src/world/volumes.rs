@@ -28,11 +28,19 @@ impl World {
 
     /// Lets a task write to its volumes.
     pub(super) fn write_data(&mut self, index: usize, id: TaskId) {
-        let machine = &mut self.machines[index];
-        let tasks = machine.tasks.get(&id).into_iter();
-        let mounts = tasks.flat_map(|task| &task.spec.container().mounts);
+        let spec = self.machines[index]
+            .tasks
+            .get(&id)
+            .map(|task| task.spec.clone());
+        let mounts = spec.iter().flat_map(|spec| &spec.container().mounts);
         for mount in mounts.filter(|mount| mount.is_local_data()) {
-            let contents = machine.contents.entry(mount.source.clone()).or_default();
+            if !self.mirror_write(index, &mount.source, id) {
+                continue;
+            }
+            let contents = self.machines[index]
+                .contents
+                .entry(mount.source.clone())
+                .or_default();
             contents.writes.push(id);
             contents.copy_of = None;
         }
@@ -78,11 +86,9 @@ impl World {
                 origin: Origin::Sent,
             };
             let target = &mut self.machines[to];
-            if target
-                .contents
-                .get(name)
-                .is_some_and(|there| there.copy_of != contents.copy_of)
-            {
+            if target.contents.get(name).is_some_and(|there| {
+                there.copy_of != contents.copy_of && there.origin != Origin::Mirrored
+            }) {
                 return Err(CopyFailure::lasting(format!(
                     "volume {name} has other data"
                 )));

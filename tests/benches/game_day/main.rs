@@ -2,6 +2,7 @@
 //! setting. Needs root, a lab, loop devices and Debian's `postgresql`, and takes half an hour.
 //!
 //! `cargo bench -p shoal-tests --bench game_day [-- WORD...]` runs the events with one of these words in their names.
+//! With `--mirror` among the words, the app gets that option instead, and the day begins with ten power cuts.
 
 #![allow(
     clippy::print_stdout,
@@ -101,6 +102,7 @@ struct Day {
     off: Vec<usize>,
     /// What a person has typed in this event.
     typed: Option<String>,
+    is_mirrored: bool,
 }
 
 fn wait(seconds: u64) {
@@ -108,8 +110,13 @@ fn wait(seconds: u64) {
 }
 
 impl Day {
-    fn begin() -> Option<Self> {
-        let lab = Lab::up_with(3, "LAB_DISKS", "2G")?;
+    fn begin(is_mirrored: bool) -> Option<Self> {
+        let (disks, option) = if is_mirrored {
+            ("4G", "--mirror")
+        } else {
+            ("2G", "--copies 2")
+        };
+        let lab = Lab::up_with(3, "LAB_DISKS", disks)?;
         let (image, address) = (lab.file("shop.tar", ""), lab.address(200));
         assert!(
             Command::new(format!("{FOLDER}/image"))
@@ -124,8 +131,9 @@ impl Day {
             ledger: Ledger::start(format!("{address}:8080").parse().ok()?),
             off: Vec::new(),
             typed: None,
+            is_mirrored,
         };
-        day.on(1, &format!("cd /srv; cp {FOLDER}/compose.yaml .; shoal address add {address}; shoal compose up -d --copies 2"));
+        day.on(1, &format!("cd /srv; cp {FOLDER}/compose.yaml .; shoal address add {address}; shoal compose up -d {option}"));
         day.ledger.wait_for_writes();
         Some(day)
     }
@@ -216,6 +224,41 @@ impl Day {
         });
     }
 
+    /// Waits until the data has all its protection. Copies must have one of these ages.
+    fn wait_for_protection(&self, ages: std::ops::Range<i64>) {
+        if !self.is_mirrored {
+            return self.wait_for_copies(ages);
+        }
+        within(PATIENCE, "three replicas", || {
+            wait(1);
+            let status = self.on(1, "shoal status || true");
+            status
+                .contains("mirrored on 3 of 3")
+                .then_some(())
+                .ok_or(status)
+        });
+        // A voter that has just booted grants no lease.
+        wait(10);
+    }
+
+    fn print_power_cuts(&mut self) {
+        let (mut outages, mut lost) = (Vec::new(), 0);
+        for _ in 0..10 {
+            self.wait_for_protection(0..60);
+            let (home, began) = (self.data().0, Instant::now());
+            self.switch_off("kill", home);
+            let balance = self.ledger.balance(began);
+            outages.push(balance.outage);
+            lost += balance.lost + balance.unmatched;
+            self.switch_all_on();
+        }
+        outages.sort();
+        println!(
+            "Ten power cuts lost {lost} writes. The median outage was {:.1?}: {outages:.1?}\n",
+            (outages[4] + outages[5]) / 2
+        );
+    }
+
     fn print_pauses(&self) {
         const SECONDS: u32 = 180;
         // The first two copies come sooner than the later ones.
@@ -245,8 +288,12 @@ fn main() {
             .filter(|word| !word.starts_with('-')),
     );
     let is_wanted = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word));
-    let Some(mut day) = Day::begin() else { return };
-    if is_wanted("pauses") {
+    let Some(mut day) = Day::begin(std::env::args().any(|word| word == "--mirror")) else {
+        return;
+    };
+    if day.is_mirrored && is_wanted("ten") {
+        day.print_power_cuts();
+    } else if is_wanted("pauses") {
         day.print_pauses();
     }
     println!(
@@ -258,11 +305,11 @@ fn main() {
         .filter(|(_, (name, _))| is_wanted(name))
     {
         match index {
-            0 => day.wait_for_copies(55..58),
+            0 => day.wait_for_protection(55..58),
             1 => {}
             _ => {
                 day.switch_all_on();
-                day.wait_for_copies(10..45);
+                day.wait_for_protection(10..45);
             }
         }
         let (home, began) = (day.data().0, Instant::now());

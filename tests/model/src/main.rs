@@ -1,13 +1,15 @@
-//! Searches for an order of events in which two machines run the same singleton.
+//! Searches for an order of events in which two machines run the same singleton, or a mirror loses a write (`mirror.rs`).
 //!
 //! Each scene has a few voters and machines that run the real code of `lease`, and a limited number of faults. The
 //! clocks of the machines are as slow as they may be, and those of the voters as fast. `state.rs` says what can happen.
 
+mod mirror;
 mod scene;
 mod state;
 
-use std::{env, process::ExitCode};
+use std::{env, fmt::Debug, hash::Hash, process::ExitCode};
 
+use mirror::MirrorScene;
 use scene::{RULES, Scene};
 use shoal_membership::bugs::PlantedBug;
 use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model};
@@ -82,6 +84,38 @@ static BUGS: [(PlantedBug, usize); 4] = [
     (PlantedBug::LeasesForgotten, 5),
 ];
 
+const fn mirror(
+    name: &'static str,
+    voters: &'static [u8],
+    next: &'static [u8],
+    [claims, changes]: [u8; 2],
+) -> MirrorScene {
+    MirrorScene {
+        name,
+        voters,
+        next,
+        claims,
+        changes,
+        bug: None,
+    }
+}
+
+static MIRRORS: [MirrorScene; 3] = [
+    mirror("a mirror with three voters", &[0, 1, 2], &[], [2, 2]),
+    mirror("a mirror whose voter is replaced", &[0], &[1], [2, 2]),
+    mirror(
+        "a mirror with one of three voters replaced",
+        &[0, 1, 2],
+        &[1, 2, 3],
+        [1, 1],
+    ),
+];
+static MIRROR_BUGS: [(PlantedBug, usize); 3] = [
+    (PlantedBug::StaleReplicaTakesOver, 0),
+    (PlantedBug::DropNotAwaited, 0),
+    (PlantedBug::RecordsNotHandedOver, 2),
+];
+
 fn main() -> ExitCode {
     let more = match env::args().nth(1).as_deref() {
         None | Some("small") => 0,
@@ -93,23 +127,60 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let found = BUGS
-        .iter()
-        .filter(|(bug, scene)| is_found(*bug, &SCENES[*scene]))
-        .count();
-    let right = SCENES
-        .iter()
-        .filter(|scene| {
-            is_right(Scene {
-                steps: scene.steps + more,
-                ..(*scene).clone()
-            })
-        })
-        .count();
-    ExitCode::from(u8::from((found, right) != (BUGS.len(), SCENES.len())))
+    let mut is_well = true;
+    for (bug, scene) in MIRROR_BUGS {
+        is_well &= is_found(
+            bug,
+            MIRRORS[scene].name,
+            MirrorScene {
+                bug: Some(bug),
+                ..MIRRORS[scene].clone()
+            },
+        );
+    }
+    for scene in &MIRRORS {
+        is_well &= is_right(
+            scene.name,
+            MirrorScene {
+                changes: scene.changes + more,
+                ..scene.clone()
+            },
+        );
+    }
+    for (bug, scene) in BUGS {
+        is_well &= is_found(
+            bug,
+            SCENES[scene].name,
+            Scene {
+                bug: Some(bug),
+                ..SCENES[scene].clone()
+            },
+        );
+    }
+    for scene in &SCENES {
+        is_well &= is_right(
+            scene.name,
+            Scene {
+                steps: scene.steps + u32::from(more),
+                ..scene.clone()
+            },
+        );
+    }
+    ExitCode::from(u8::from(!is_well))
 }
 
-fn search(scene: Scene) -> CheckerBuilder<Scene> {
+trait Searchable:
+    Model<State: Debug + Hash + Send + Sync, Action: Debug> + Send + Sync + 'static
+{
+}
+impl Searchable for Scene {}
+impl Searchable for MirrorScene {}
+
+fn is_rule(name: &str) -> bool {
+    RULES.contains(&name) || name == mirror::RULE
+}
+
+fn search<M: Searchable>(scene: M) -> CheckerBuilder<M> {
     scene
         .checker()
         .target_state_count(STATES_MAX)
@@ -117,8 +188,7 @@ fn search(scene: Scene) -> CheckerBuilder<Scene> {
 }
 
 /// Searches a scene depth first, which needs little memory. Returns whether no state breaks a rule.
-fn is_right(scene: Scene) -> bool {
-    let name = scene.name;
+fn is_right(name: &str, scene: impl Searchable) -> bool {
     let result = search(scene).spawn_dfs().join();
     let mut is_right = result.state_count() < STATES_MAX;
     println!(
@@ -128,7 +198,7 @@ fn is_right(scene: Scene) -> bool {
         if is_right { "complete" } else { "NOT complete" }
     );
     for (name, path) in result.discoveries() {
-        if RULES.contains(&name) {
+        if is_rule(name) {
             println!("BROKEN: {name}: {path}");
             is_right = false;
         } else {
@@ -139,18 +209,14 @@ fn is_right(scene: Scene) -> bool {
 }
 
 /// Searches breadth first, so that the example is short. Returns whether the bug breaks a rule.
-fn is_found(bug: PlantedBug, scene: &Scene) -> bool {
-    let found = search(Scene {
-        bug: Some(bug),
-        ..scene.clone()
-    })
-    .spawn_bfs()
-    .join()
-    .discoveries();
-    let broken = RULES.iter().find_map(|rule| found.get(rule));
+fn is_found(bug: PlantedBug, name: &str, scene: impl Searchable) -> bool {
+    let found = search(scene).spawn_bfs().join().discoveries();
+    let broken = found
+        .iter()
+        .find_map(|(name, path)| is_rule(name).then_some(path));
     match broken {
-        Some(path) => println!("{bug:?} is found in \"{}\": {path}", scene.name),
-        None => println!("NOT FOUND: {bug:?} in \"{}\"", scene.name),
+        Some(path) => println!("{bug:?} is found in \"{name}\": {path}"),
+        None => println!("NOT FOUND: {bug:?} in \"{name}\""),
     }
     broken.is_some()
 }

@@ -5,7 +5,7 @@ use super::{fail_if_any, tree};
 
 /// The folder of a crate, its name, and the crates of this workspace that it may depend on. Tests and benchmarks may
 /// use others.
-pub(super) const CRATES: [(&str, &str, &[&str]); 18] = [
+pub(super) const CRATES: [(&str, &str, &[&str]); 19] = [
     ("membership", "shoal-membership", &[]),
     ("scheduler", "shoal-scheduler", &["shoal-membership"]),
     ("net", "shoal-net", &["shoal-membership"]),
@@ -62,12 +62,18 @@ pub(super) const CRATES: [(&str, &str, &[&str]); 18] = [
         ],
     ),
     (
+        "node/mirror",
+        "shoal-mirror",
+        &["shoal-membership", "shoal-scheduler"],
+    ),
+    (
         "node/storage",
         "shoal-storage",
         &[
             "shoal-api-types",
             "shoal-host",
             "shoal-membership",
+            "shoal-mirror",
             "shoal-net",
             "shoal-runtime",
             "shoal-scheduler",

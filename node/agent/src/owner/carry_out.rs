@@ -26,6 +26,7 @@ impl Owner {
             self.carry_out_one(effect);
         }
 
+        self.storage.follow_duties(self.peer.duties());
         self.storage
             .snapshots(&std::mem::take(&mut self.waiting.snapshots), &self.inputs);
     }
@@ -41,10 +42,7 @@ impl Owner {
                 }
             }
             Effect::Persist { ticket, batch } => self.disk.persist(ticket, batch),
-            Effect::Keep { ticket, kept } => {
-                self.disk
-                    .keep(ticket, kept, self.peer.zone_votes().to_vec())
-            }
+            Effect::Keep { ticket, kept } => self.disk.keep(ticket, kept, self.peer.more_votes()),
             Effect::HandOver(leases) => granted::save(&self.files.folder, &leases),
             Effect::Plan { ticket, input } => self.planner.ask(ticket, input),
             Effect::Prepare(start) => {

@@ -8,18 +8,18 @@ use std::{
 use shoal_host::addresses::Advertise;
 use shoal_scheduler::{
     lease::Kept,
-    peer::{Batch, Input, Ticket},
+    peer::{Batch, Input, MoreVotes, Ticket},
     registry::{Signed, SignedBytes},
 };
 use shoal_storage::{
     store,
-    store::{Identity, KnownMember, Store, StoreError, leave_behind, save_all_votes},
+    store::{Identity, KnownMember, Store, StoreError, leave_behind, save_more_votes},
 };
 use tokio::sync::{mpsc::Sender, watch};
 
 enum Work {
     Persist(Ticket, Batch),
-    Keep(Ticket, Box<Kept>, Vec<u8>),
+    Keep(Ticket, Box<Kept>, MoreVotes),
     Remember(Vec<KnownMember>, Vec<SignedBytes>),
     KeepAdvertised(Option<Advertise>),
     LeaveBehind(Vec<Arc<Signed>>),
@@ -53,8 +53,8 @@ impl DiskThread {
                             let _ = inputs.blocking_send(input);
                         }
                     }
-                    Work::Keep(ticket, kept, zone) => {
-                        let saved = save_all_votes(identity.data_dir(), *kept, zone);
+                    Work::Keep(ticket, kept, more) => {
+                        let saved = save_more_votes(identity.data_dir(), *kept, more);
                         let result = saved.map_err(|error| error.to_string());
                         let _ = inputs.blocking_send(Input::Kept { ticket, result });
                     }
@@ -94,8 +94,8 @@ impl DiskThread {
     }
 
     /// Writes this node's promises as a voter. The peer waits for the result before it sends the next ones.
-    pub(crate) fn keep(&self, ticket: Ticket, kept: Box<Kept>, zone: Vec<u8>) {
-        self.hand(Work::Keep(ticket, kept, zone));
+    pub(crate) fn keep(&self, ticket: Ticket, kept: Box<Kept>, more: MoreVotes) {
+        self.hand(Work::Keep(ticket, kept, more));
     }
 
     /// Writes the members' addresses and admissions to their file, unless it has them already.

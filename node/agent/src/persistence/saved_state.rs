@@ -4,9 +4,9 @@ use std::path::Path;
 
 use shoal_host::wall_time;
 use shoal_runtime::boot_id;
-use shoal_scheduler::peer::{Batch, Memory};
+use shoal_scheduler::peer::{Batch, Memory, MoreVotes};
 use shoal_storage::store::{
-    Identity, REGISTRY_FILE, Store, StoreError, count_boots, load_all_votes, save_all_votes,
+    Identity, REGISTRY_FILE, Store, StoreError, count_boots, load_more_votes, save_more_votes,
 };
 
 use crate::joining::enter::Entered;
@@ -14,7 +14,7 @@ use crate::joining::enter::Entered;
 /// The number of incarnations that each start reserves on the disk. Using one of these later needs no write.
 const INCARNATIONS_RESERVED: u64 = 1_000;
 
-/// Opens the store, and loads everything that this node remembers except its tasks. The bytes are its votes in its zone.
+/// Opens the store, and loads everything that this node remembers except its tasks.
 ///
 /// # Errors
 /// If the store can't be opened or written: see [`StoreError`]. A full disk is no error.
@@ -22,7 +22,7 @@ pub(crate) fn open_store(
     folder: &Path,
     identity: &Identity,
     entered: &Entered,
-) -> Result<(Store, Memory, Vec<u8>), String> {
+) -> Result<(Store, Memory, MoreVotes), String> {
     let path = folder.join(REGISTRY_FILE);
     let (mut store, opened) =
         Store::open(&path, entered.cluster).map_err(|error| error.to_string())?;
@@ -34,7 +34,7 @@ pub(crate) fn open_store(
     let trust = known.into_iter().flat_map(|known| known.trust.iter());
     let mut writes = opened.writes;
     writes.extend(trust.cloned());
-    let (voter, zone_votes) = load_all_votes(folder).map_err(|error| error.to_string())?;
+    let (voter, more_votes) = load_more_votes(folder).map_err(|error| error.to_string())?;
     let mut memory = Memory {
         author: opened.author,
         incarnation: opened.incarnation,
@@ -51,7 +51,7 @@ pub(crate) fn open_store(
         granted: None,
         reboots: reboots(folder),
     };
-    match save_all_votes(folder, memory.voter.clone(), zone_votes.clone()) {
+    match save_more_votes(folder, memory.voter.clone(), more_votes.clone()) {
         Err(error) if error.is_full() => {
             tracing::error!(%error, "this node runs its tasks, but makes no new promises as a voter until the disk has room");
             // The disk may lack earlier runs, too, so this one must wait for their leases. A number that is used twice does no
@@ -71,7 +71,7 @@ pub(crate) fn open_store(
         Err(StoreError::Disk(error)) if error.is_full() => {}
         reserved => reserved.map_err(|error| error.to_string())?,
     }
-    Ok((store, memory, zone_votes))
+    Ok((store, memory, more_votes))
 }
 
 /// See [`Memory::reboots`]. If this can't be found out, the machine counts as steady.

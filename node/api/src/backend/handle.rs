@@ -137,6 +137,33 @@ impl Handle {
         )
     }
 
+    /// What happens to the data of the services.
+    pub(crate) fn recovery(&self) -> shoal_scheduler::recovery::DataOverview {
+        let mut overview = self
+            .volumes
+            .storage()
+            .map(|storage| storage.overview().borrow().clone())
+            .unwrap_or_default();
+        overview.retain(|service| self.view.borrow().services.contains_key(service));
+        overview
+    }
+
+    /// The protection for the page, with the mirror of each volume that has one.
+    pub(crate) fn protection_with_mirrors(&self) -> serde_json::Value {
+        let mut json = serde_json::json!(self.protection());
+        for data in self
+            .recovery()
+            .copied
+            .iter()
+            .filter(|data| data.mirror.is_some())
+        {
+            for volume in &data.volumes {
+                json["Mirrors"][volume] = serde_json::json!(data.mirror);
+            }
+        }
+        json
+    }
+
     /// The newest API version that this node supports. It is never newer than the local engine's, because requests
     /// about single containers are forwarded to the engine.
     #[must_use]

@@ -57,6 +57,9 @@ impl DataAlarms {
             {
                 let (node, at) = (node_name(view, home), utc(restore.taken_at));
                 let text = match restore.is_lossless() {
+                    true if service.spec.mirror().is_some() => format!(
+                        "{slot} has gone on with its replica on {node}, because its machine has failed or shut down"
+                    ),
                     true => format!(
                         "{slot} has moved to {node} with all its data, because its machine was sick or shut down"
                     ),

@@ -211,6 +211,13 @@ async fn remove_here(
     let is_left = here
         .iter()
         .any(|one| one.is_left && name_on_engine(one) == volume);
+    if is_left {
+        handle
+            .engine
+            .check_removable(&volume)
+            .await
+            .map_err(ApiError::Engine)?;
+    }
     let may_free = may_free(&handle.view.borrow(), &volume);
     if may_free {
         handle.engine.free_volume(&volume).await;

@@ -75,7 +75,7 @@ pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
         addresses: super::sites::addresses(handle),
         alarms: Vec::from_iter(alarms.into_values()),
         warnings: view.warnings.clone(),
-        protection: json!(handle.protection()),
+        protection: handle.protection_with_mirrors(),
         timeline_version: timeline.back().map(|last| format!(
             "{} {} {}",
             timeline.len(),

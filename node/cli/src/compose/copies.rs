@@ -22,6 +22,9 @@ use crate::{file, session::Session};
 
 /// The stored options of a project that is protected as a whole have this setting. Others keep the defaults of volumes.
 const TOGETHER: &str = "together";
+const MIRROR: &str = "mirror";
+/// The copies of a mirrored project only keep its history.
+const MIRROR_COPIES: u8 = 2;
 /// The defaults of such a project.
 const EVERY: &str = "1m";
 const RESTORE_AFTER: &str = "1m";
@@ -44,6 +47,13 @@ pub(super) struct CopiesArgs {
     /// Also copy this folder, which copies would leave out; may be given several times
     #[arg(long, value_name = "PATH", value_parser = mounted_path)]
     copy_folder: Vec<PathBuf>,
+    /// Experimental: write all data to three machines at once, so that a power cut loses no flushed write; implies --copies 2;
+    /// the project remembers this until you give --no-mirror
+    #[arg(long, conflicts_with_all = ["no_mirror", "restore_after"])]
+    pub(super) mirror: bool,
+    /// Stop mirroring; the data and its copies stay
+    #[arg(long)]
+    no_mirror: bool,
 }
 
 /// An absolute path as a Compose file would give it: `..` does not follow symbolic links.
@@ -57,6 +67,8 @@ impl CopiesArgs {
             || self.copy_every.is_some()
             || self.restore_after.is_some()
             || !self.copy_folder.is_empty()
+            || self.mirror
+            || self.no_mirror
     }
 }
 
@@ -105,7 +117,11 @@ impl ProjectCopies {
         args: &CopiesArgs,
         can_copy_together: bool,
     ) -> Result<Self, CliError> {
-        let is_new = !self.is_on() && args.copies.is_some();
+        let copies = args
+            .copies
+            .or((args.mirror && !self.is_on()).then_some(MIRROR_COPIES));
+        let is_new = !self.is_on() && copies.is_some();
+        self.note_mirror(args)?;
         let folders = std::collections::BTreeSet::from_iter(
             self.folders().into_iter().chain(args.copy_folder.clone()),
         );
@@ -126,7 +142,7 @@ impl ProjectCopies {
                     .ok()
                     .filter(|_| !folders.is_empty()),
             ),
-            ("copies", args.copies.map(|count| count.to_string())),
+            ("copies", copies.map(|count| count.to_string())),
             ("every", args.copy_every.clone()),
             ("restore_after", args.restore_after.clone()),
         ];
@@ -153,6 +169,29 @@ impl ProjectCopies {
         } else {
             self
         })
+    }
+
+    fn note_mirror(&mut self, args: &CopiesArgs) -> Result<(), CliError> {
+        if args.mirror && args.copies == Some(0) {
+            return Err(CliError::usage(
+                "--mirror needs copies, which keep the history of the data",
+            ));
+        } else if args.mirror {
+            self.settings.remove("restore_after");
+            self.settings
+                .extend([MIRROR, TOGETHER].map(|name| (name.to_owned(), "true".to_owned())));
+        } else if args.no_mirror {
+            self.settings.remove(MIRROR);
+        } else if args.restore_after.is_some() && self.is_mirrored() {
+            return Err(CliError::usage(
+                "--restore-after has no effect on a mirrored project. To stop mirroring, add --no-mirror",
+            ));
+        }
+        Ok(())
+    }
+
+    fn is_mirrored(&self) -> bool {
+        self.settings.contains_key(MIRROR)
     }
 
     pub(super) fn off(self) -> Self {
@@ -217,10 +256,9 @@ impl ProjectCopies {
             .settings
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()));
-        for (name, value) in defaults
-            .chain(given)
-            .filter(|(name, _)| *name != FOLDERS && (may_join || *name != TOGETHER))
-        {
+        for (name, value) in defaults.chain(given).filter(|(name, _)| {
+            ![FOLDERS, MIRROR].contains(name) && (may_join || *name != TOGETHER)
+        }) {
             mount["VolumeOptions"]["Labels"][format!("shoal.{name}")] = json!(value);
         }
     }
@@ -260,11 +298,15 @@ impl ProjectCopies {
                 managers.len() != 2
             };
             // A lease would only stop the task whenever its machine is cut off.
-            let is_manual =
-                able < 2 || (managers.len() < 3 && !self.settings.contains_key("restore_after"));
+            let is_manual = able < 2
+                || (managers.len() < 3
+                    && !self.settings.contains_key("restore_after")
+                    && !self.is_mirrored());
             let is_excluded = spec.mode.is_global()
                 || spec.mode.is_job()
                 || spec.data_policy() == DataPolicy::Move;
+            let is_mirrored =
+                self.is_mirrored() && may_join && !is_manual && spec.mode.slots() <= 1;
             let mut is_changed = false;
             let empty = Vec::from_iter(
                 draft
@@ -289,10 +331,23 @@ impl ProjectCopies {
                     if is_manual && (is_own || (mount.is_shared() && managers.len() < 3)) {
                         json["VolumeOptions"]["Labels"]["shoal.restore_after"] = json!("never");
                     }
+                    if is_own && is_mirrored {
+                        json["VolumeOptions"]["Labels"]["shoal.mirror"] = json!("true");
+                    }
                     is_changed |= is_own;
                 }
             });
             let name = &draft.name;
+            if self.is_mirrored()
+                && draft.spec().mirror().is_none()
+                && spec
+                    .container()
+                    .mounts
+                    .iter()
+                    .any(|one| one.is_local_data() || one.is_shared())
+            {
+                warnings.push(format!("warning: the data of service {name} is not mirrored. That needs one replica that may run on the same machines as the rest, and volumes without settings of their own"));
+            }
             if is_excluded && spec.container().mounts.iter().any(Mount::is_local_data) {
                 warnings.push(format!("warning: the volumes of service {name} get no copies, because it is global, is a job, or has `data: move`"));
             } else if is_manual && is_changed {

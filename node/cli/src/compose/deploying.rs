@@ -116,6 +116,19 @@ impl Deployment<'_> {
             changes.start_nothing();
         }
         let takes_over = self.announce_takeover(session, &planning, &plan, &existing)?;
+        let specs = Vec::from_iter(
+            plan.services
+                .iter()
+                .filter_map(|(_, json)| serde_json::from_value(json.clone()).ok()),
+        );
+        super::mirror::check(
+            session,
+            &planning.cluster,
+            &planning.deployed,
+            &specs,
+            args.copies.mirror,
+        )
+        .await?;
         if args.plan {
             return forecast::show(session, changes.planned())
                 .await

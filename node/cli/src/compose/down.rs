@@ -181,7 +181,7 @@ async fn remove_services(
         }
         until_stopped(session, &wave).await?;
     }
-    Ok(())
+    super::mirror::until_copied_out(session, services).await
 }
 
 /// Deletes the volumes of removed services that no other service of the project mounts.

@@ -24,6 +24,7 @@ mod homes;
 mod images;
 mod listing;
 mod logs;
+mod mirror;
 mod one_off;
 mod planning;
 mod project;

@@ -269,6 +269,20 @@ fn outlook(service: &Deployed, all: &[Deployed]) -> Option<(Duration, Option<Dur
     copies.map(|copies| (copies.every, copies.restore_after))
 }
 
+/// Whether a service writes to mirrored volumes, or runs beside one that does.
+fn is_mirrored(service: &Deployed, all: &[Deployed]) -> bool {
+    let specs = Vec::from_iter(all.iter().map(|one| &one.spec));
+    let groups = shoal_scheduler::placement::groups(&specs).into_iter();
+    let mut beside = groups
+        .filter(|group| {
+            group
+                .iter()
+                .any(|index| specs[*index].name == service.spec.name)
+        })
+        .flatten();
+    service.spec.mirror().is_some() || beside.any(|index| specs[index].mirror().is_some())
+}
+
 pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), CliError> {
     let (services, cluster) = (
         Deployed::named(session, project, &[]).await?,
@@ -316,7 +330,7 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             outlook(service, &services).map(|(every, after)| (every, after.filter(|_| fails_over)));
         for place in places {
             waiting
-                .entry((place, outlook))
+                .entry((place, outlook, is_mirrored(service, &services)))
                 .or_default()
                 .insert(&service.name);
         }
@@ -335,8 +349,12 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             .out
             .line("\nNo service has data that ties it to a machine.")?;
     }
-    for ((node, outlook), names) in waiting {
+    for ((node, outlook, is_mirrored), names) in waiting {
         let names = Vec::from_iter(names).join(", ");
+        if is_mirrored {
+            session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}\nMirrors are experimental. `shoal status` shows when the replicas are ready."))?;
+            continue;
+        }
         let text =
             |time: Duration| duration_text(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
         session.out.line(&match outlook {

@@ -58,6 +58,7 @@ pub(super) async fn run(
     protection
         .volumes
         .retain(|one| zone.is_none() || volumes.iter().any(|volume| volume.node == one.node));
+    let overview = crate::recover::overview(session).await.unwrap_or_default();
     let now = (session.now)();
     let rows = volumes.iter().map(|volume| {
         let (service, slot) = (volume.service.as_str(), volume.slot());
@@ -77,6 +78,10 @@ pub(super) async fn run(
             false => format!("{service}.{slot}"),
         };
         let bytes = volume.bytes;
+        let state = match (state_of(volume, &status), overview.mirror_of(&status.name)) {
+            (IN_USE, Some(mirror)) => mirror.to_string(),
+            (state, _) => state.to_owned(),
+        };
         row([
             ("Name", name_of(volume)),
             ("Node", volume.node.clone()),
@@ -92,7 +97,7 @@ pub(super) async fn run(
                 },
             ),
             ("Verified", ago(status.verified_at, now)),
-            ("State", state_of(volume, &status).to_owned()),
+            ("State", state),
             (
                 "FirstUsed",
                 human::ago(volume.first_used_at.as_deref().unwrap_or_default(), now),
@@ -104,7 +109,6 @@ pub(super) async fn run(
         session.out.note(&harmless(gap))?;
     }
     if args.is_table() {
-        let overview = crate::recover::overview(session).await.unwrap_or_default();
         crate::recover::warn(session, &overview)?;
     }
     let aside = volumes.iter().flat_map(|volume| {
@@ -159,6 +163,8 @@ fn copies_of(volume: &Volume, status: &VolumeStatus, now: jiff::Timestamp) -> St
         .unwrap_or("-".to_owned())
 }
 
+const IN_USE: &str = "in use";
+
 fn state_of<'a>(volume: &'a Volume, status: &'a VolumeStatus) -> &'a str {
     let moving = volume.current_move.as_ref().map(|one| &one.message);
     let copying = volume
@@ -168,7 +174,7 @@ fn state_of<'a>(volume: &'a Volume, status: &'a VolumeStatus) -> &'a str {
     let usual = if volume.used_by.is_some() {
         "shared"
     } else {
-        "in use"
+        IN_USE
     };
     match (volume.is_left, volume.is_down) {
         (true, _) if volume.is_partial => "partial copy",

@@ -188,6 +188,7 @@ fn labels_of_settings(settings: &Node) -> impl Iterator<Item = (String, String)>
     let all = [
         flag("shared"),
         flag("together"),
+        flag("mirror"),
         text("pause_share"),
         number("copies"),
         time("every"),

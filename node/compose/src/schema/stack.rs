@@ -83,6 +83,7 @@ static VOLUME_SETTINGS: Schema = Schema {
         full("pause_share", Kind::Text),
         full("limit", Kind::Bytes),
         full("together", Kind::Bool),
+        full("mirror", Kind::Bool),
     ],
     required: &[],
     merge: Merge::Keys,

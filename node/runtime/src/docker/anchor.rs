@@ -35,6 +35,15 @@ impl Anchor<'_> {
         fs::read_link(self.link()).ok()
     }
 
+    pub(super) fn mirror_link(&self) -> PathBuf {
+        self.0.with_file_name("shoal-mirror")
+    }
+
+    /// The volume's folder in a mirror: see `mirrored.rs`. Any volume can have one.
+    pub(super) fn mirror(&self) -> Option<PathBuf> {
+        fs::read_link(self.mirror_link()).ok()
+    }
+
     /// Whether the volume itself has files.
     pub(super) fn has_data(&self) -> bool {
         fs::read_dir(self.0).is_ok_and(|mut entries| entries.next().is_some())
@@ -42,6 +51,9 @@ impl Anchor<'_> {
 
     /// Where the newest data on this machine is.
     pub(super) fn contents(&self) -> PathBuf {
+        if let Some(mirror) = self.mirror() {
+            return mirror;
+        }
         let Some(folder) = self.folder().filter(|_| !self.has_data()) else {
             return self.0.to_owned();
         };

@@ -134,6 +134,9 @@ impl Watcher {
 
 /// Where this machine has a folder's data. `is_own`: whether this is the folder's own machine.
 fn locate(anchor: &Anchor<'_>, folder: &Folder, is_own: bool) -> io::Result<PathBuf> {
+    if let Some(files) = anchor.mounted_mirror().filter(|_| folder.moves) {
+        return files;
+    }
     let path = PathBuf::from(&folder.path);
     // A folder that could not move so far has no link yet.
     let has_stayed =

@@ -44,6 +44,7 @@ impl LocalVolume {
 
     /// Prepares a copy that is about to become its data. An empty anchor would stand for the folder's old files.
     pub fn prepare_arrival(&self, copy: &std::path::Path) -> std::io::Result<()> {
+        self.forget_mirror()?;
         let is_anchor =
             self.labels.contains_key(Folder::PATH_LABEL) && !self.name.ends_with(Folder::FIXED);
         match is_anchor && std::fs::read_dir(copy)?.next().is_none() {
@@ -159,8 +160,20 @@ impl EngineClient {
         must_be_local(created.map_err(|error| refusal(&error))?)
     }
 
+    /// Refuses a volume on which a mirror is mounted. The engine would delete the files in the mirror, and then fail.
+    pub async fn check_removable(&self, name: &str) -> Result<(), EngineRefusal> {
+        match self.volume(name).await {
+            Ok(Some(found)) if found.has_mirror_mounted() => Err(EngineRefusal {
+                status: 409,
+                message: format!("volume {name} is in use: it has not left its mirror yet"),
+            }),
+            _ => Ok(()),
+        }
+    }
+
     /// Removes a volume with its data, and the ended tasks that have used it.
     pub async fn remove_volume(&self, name: &str) -> Result<(), EngineRefusal> {
+        self.check_removable(name).await?;
         self.free_volume(name).await;
         let removed = self
             .docker()?

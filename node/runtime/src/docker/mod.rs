@@ -41,6 +41,7 @@ mod local_images;
 mod local_volumes;
 mod log_limit;
 mod logs;
+mod mirrored;
 mod monitor;
 mod mounts;
 mod naming;
@@ -94,6 +95,7 @@ use tokio_util::{
     task::TaskTracker,
 };
 
+pub use self::mirrored::copy_files;
 pub use self::{
     anchor::SINGLE_FILE,
     client::{EngineClient, EngineRefusal},

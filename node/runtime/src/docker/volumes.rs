@@ -111,6 +111,15 @@ impl Watcher {
                     trouble => return Err(trouble),
                 },
             };
+            if let Some(found) = &found
+                && let Some(Err(error)) =
+                    super::anchor::Anchor(Path::new(&found.mountpoint)).mounted_mirror()
+            {
+                return Err(EngineError::Refused(format!(
+                    "can't use volume {} on {}: {error}",
+                    found.name, self.launch.node_name
+                )));
+            }
             match &found {
                 Some(found) if wanted.usage == Usage::Data => {
                     self.check_volume(&wanted, found)?;

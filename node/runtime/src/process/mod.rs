@@ -99,6 +99,12 @@ pub fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCod
     Some(shim_main(Path::new(&arguments.next()?)))
 }
 
+/// Makes this process independent of the agent's end, as far as that is possible.
+pub fn leave_agent() {
+    let _ = cgroup::outlive_agent();
+    let _ = nix::unistd::setsid();
+}
+
 /// Runs `shoal __task PATH`. If PATH is a folder, this process becomes the parent of the task in it. If it is a file,
 /// this process becomes the program that the file describes.
 #[must_use]

@@ -42,6 +42,11 @@ impl Mounts {
         Self(PathBuf::from(FOLDER).join(owner))
     }
 
+    /// The folder for the sockets and mounts of a mirror.
+    pub fn of_mirror(&self, image: &str) -> PathBuf {
+        self.0.join("mirrors").join(image)
+    }
+
     /// The socket between the mount and the agent.
     pub fn socket(&self) -> PathBuf {
         self.0.join("agent.sock")

@@ -81,7 +81,7 @@ pub(super) fn note_copied(data: &Path) {
     }
 }
 
-fn mark_of(saved: &SavedVolume) -> CopyMark {
+pub(crate) fn mark_of(saved: &SavedVolume) -> CopyMark {
     CopyMark {
         service: saved.volume.service.clone(),
         first_used_at: saved.volume.first_used_at,
@@ -220,10 +220,21 @@ pub(crate) async fn place(
         let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
         crate::returning::note_arrival(shared, name, false).await;
         let (copy, mark) = (partial.data.join(name), mark_of(saved));
+        let is_mirrored = shared.has_replica_of(name);
+        let _alone = Reservation::of(
+            shared,
+            &Vec::from_iter(is_mirrored.then(|| name.clone())),
+            WAIT_MAX,
+        )
+        .await?;
+        crate::mirrored::volumes::note_restore(shared, name);
         let placed = files::blocking(move || {
             real.prepare_arrival(&copy)?;
             swap(&copy, &real.data, true)?;
             mark.put(&real.data)?;
+            if is_mirrored {
+                real.note_restore()?;
+            }
             files::flush(&real.data)
         });
         placed
@@ -235,7 +246,7 @@ pub(crate) async fn place(
     Ok(aside)
 }
 
-async fn check_unused(
+pub(crate) async fn check_unused(
     shared: &Shared,
     name: &str,
     counts_readers: bool,
@@ -256,7 +267,7 @@ async fn check_unused(
 /// handed the data over. An outdated copy on a move's source counts only if a restore will replace it.
 async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bool> {
     let contents = volume.contents();
-    if !contents.exists() {
+    if (volume.is_mirrored() && !will_replace) || !contents.exists() {
         return Ok(false);
     }
     let changed_at = files::usage(&contents, Duration::MAX).await?.changed_at;
@@ -270,7 +281,7 @@ async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bo
 /// Stores a snapshot of those volumes on this machine that have data of their own, and marks them as copies. Returns that
 /// snapshot. `will_replace`: also count volumes that Shoal has created for another service or not
 /// at all.
-pub(super) async fn set_aside(
+pub(crate) async fn set_aside(
     shared: &Shared,
     slot: &str,
     volumes: &[SavedVolume],

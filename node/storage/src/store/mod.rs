@@ -55,7 +55,10 @@ pub use left_behind::{LEFT_BEHIND_FILE, leave_behind};
 pub use lock::{DirectoryLock, LockError};
 pub use set_aside::{STANDING_TOKEN_FILE, WORKER_TOKEN_FILE, set_aside, set_cluster_aside};
 pub use shoal_host::disk_error::DiskError;
-pub use voter_file::{found_voters, load_all_votes, load_votes, save_all_votes, save_votes};
+pub use voter_file::{
+    found_voters, load_all_votes, load_more_votes, load_votes, save_all_votes, save_more_votes,
+    save_votes,
+};
 
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use std::{fs, io, path::Path};
 use shoal_host::{disk_error::DiskError, entropy, replace::replace};
 use shoal_membership::{NodeId, codec, numbered};
 use shoal_scheduler::lease::{Ballot, Kept, Proposal, VoterId, Voters};
+use shoal_scheduler::peer::MoreVotes;
 
 use super::{
     damaged,
@@ -20,7 +21,7 @@ pub(super) const VOTER_FILE: &str = "voter";
 /// What the checksum covers in addition to the content.
 const NAME: &[u8] = b"voter";
 
-/// The fields of [`Kept`] with their numbers, and the state of the zone's voter.
+/// The fields of [`Kept`] with their numbers, and those of [`MoreVotes`].
 struct Content {
     store: u64,
     voters: Option<Voters>,
@@ -29,9 +30,10 @@ struct Content {
     numbers: u64,
     run: u64,
     zone: Vec<u8>,
+    records: Vec<u8>,
 }
 
-numbered!(Content { 1 store, 2 voters, 3 promised, 4 accepted, 5 numbers, 6 run, 7 zone });
+numbered!(Content { 1 store, 2 voters, 3 promised, 4 accepted, 5 numbers, 6 run, 7 zone, 8 records });
 
 /// Reads the file. If it is missing or damaged, the node becomes another voter, which has promised nothing yet.
 ///
@@ -46,25 +48,35 @@ pub fn load_votes(data_dir: &Path) -> Result<Kept, DiskError> {
 /// # Errors
 /// As for [`load_votes`].
 pub fn load_all_votes(data_dir: &Path) -> Result<(Kept, Vec<u8>), DiskError> {
+    load_more_votes(data_dir).map(|(kept, more)| (kept, more.zone))
+}
+
+/// Like [`load_votes`], and also returns all else that the file has.
+///
+/// # Errors
+/// As for [`load_votes`].
+pub fn load_more_votes(data_dir: &Path) -> Result<(Kept, MoreVotes), DiskError> {
     let file = data_dir.join(VOTER_FILE);
     let bytes = match fs::read(&file) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok((new_voter(&file)?, Vec::new()));
+            return Ok((new_voter(&file)?, MoreVotes::default()));
         }
         Err(error) => return Err(DiskError::on("read", &file)(error)),
     };
     let content = unseal(NAME, &bytes).ok();
     if let Some(content) = content
-        && let (Ok(kept), Ok(Content { zone, .. })) =
+        && let (Ok(kept), Ok(Content { zone, records, .. })) =
             (codec::decode(content), codec::decode(content))
     {
-        return Ok((kept, zone));
+        let mut more = MoreVotes::of_zone(zone);
+        more.records = records;
+        return Ok((kept, more));
     }
     let aside = damaged::put_aside(&file)?;
     tracing::error!(set_aside = %aside.display(), "the file with this node's promises as a voter was damaged: this node votes on leases again when the other voters have accepted it as a new one");
     // Earlier runs may have had leases.
-    Ok((new_voter(&file)?.next_run(), Vec::new()))
+    Ok((new_voter(&file)?.next_run(), MoreVotes::default()))
 }
 
 /// Writes and flushes the file.
@@ -80,6 +92,14 @@ pub fn save_votes(data_dir: &Path, kept: &Kept) -> Result<(), DiskError> {
 /// # Errors
 /// As for [`save_votes`].
 pub fn save_all_votes(data_dir: &Path, kept: Kept, zone: Vec<u8>) -> Result<(), DiskError> {
+    save_more_votes(data_dir, kept, MoreVotes::of_zone(zone))
+}
+
+/// Like [`save_votes`], with all else that the file has.
+///
+/// # Errors
+/// As for [`save_votes`].
+pub fn save_more_votes(data_dir: &Path, kept: Kept, more: MoreVotes) -> Result<(), DiskError> {
     let Kept {
         store,
         voters,
@@ -97,7 +117,8 @@ pub fn save_all_votes(data_dir: &Path, kept: Kept, zone: Vec<u8>) -> Result<(), 
             accepted,
             numbers,
             run,
-            zone,
+            zone: more.zone,
+            records: more.records,
         }),
     );
     replace(&data_dir.join(VOTER_FILE), &content)

@@ -52,6 +52,8 @@ pub(crate) struct Leased {
     pub(crate) must_ask: bool,
     /// Whether this node should not stop yet, because the others could not replace it as a voter without its vote.
     pub(crate) must_stay: bool,
+    /// The open request to the voters about each mirrored image.
+    pub(crate) exchanges: BTreeMap<String, crate::mirror::Exchange>,
 }
 
 /// Why a lease is missing.

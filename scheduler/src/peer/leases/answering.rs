@@ -32,6 +32,8 @@ pub(super) struct Asked {
     /// The ticket for the answer. `None`: this node itself has asked.
     pub(super) ticket: Option<Ticket>,
     pub(super) question: VoterQuestion,
+    /// Set if it is about mirrored volumes.
+    pub(super) records: Option<crate::mirror::RecordQuestion>,
 }
 
 impl Leases {
@@ -58,6 +60,7 @@ impl Leases {
             from,
             ticket: Some(ticket),
             question,
+            records: None,
         };
         let answer = self.consider(known, out, asked);
         answer.map(gossip::Answer::Lease)
@@ -109,7 +112,7 @@ impl Leases {
                 if matches!(answer.reply, Reply::Leases { .. }) {
                     self.hand_over(out);
                 }
-                Some(answer)
+                self.consider_records(known, out, asked, answer)
             }
             VoterAction::Write(kept) => {
                 self.waiting.push(asked);
@@ -176,8 +179,12 @@ impl Leases {
         };
         let waiting = std::mem::take(&mut self.waiting);
         let now = known.clock.now.boot;
+        let records = self.recording.writing.take();
         match result {
             Ok(()) => {
+                if let Some(records) = records {
+                    self.recording.archive.written(records);
+                }
                 self.voter.written(kept, now);
                 self.voting.look_now(now);
                 // The next run compares the leases with what is on the disk.

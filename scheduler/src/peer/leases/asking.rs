@@ -48,6 +48,7 @@ impl Leases {
             from: me,
             ticket: None,
             question: inquiry.question,
+            records: None,
         };
         if let Some(answer) = self.consider(known, out, asked) {
             self.take_answer(known, &answer);

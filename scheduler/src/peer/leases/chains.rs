@@ -10,7 +10,7 @@ use crate::{
     gossip::Answer,
     lease::{Kept, VoterQuestion},
     peer::{
-        config::Memory,
+        config::{Memory, MoreVotes},
         input::Ticket,
         knowledge::{Knowledge, desired::zones::is_zoned},
         outbox::{Outbox, votes::Votes},
@@ -34,12 +34,16 @@ impl Chains {
         me: NodeId,
         seed: u64,
         memory: &Memory,
-        zone_votes: &[u8],
+        more: &MoreVotes,
         out: &mut Outbox,
         now: Duration,
     ) -> Self {
-        let cluster = Leases::new(me, seed, memory, now);
-        let zone = codec::decode::<(String, Kept)>(zone_votes)
+        let mut cluster = Leases::new(me, seed, memory, now);
+        cluster
+            .recording
+            .archive
+            .written(codec::decode(&more.records).unwrap_or_default());
+        let zone = codec::decode::<(String, Kept)>(&more.zone)
             .ok()
             .map(|(name, kept)| {
                 let granted = memory
@@ -61,7 +65,8 @@ impl Chains {
             });
         out.votes = Votes {
             kept: memory.voter.clone(),
-            zone: zone_votes.to_vec(),
+            zone: more.zone.clone(),
+            records: more.records.clone(),
             granted: cluster.voter.granted(),
         };
         Self {

@@ -14,6 +14,7 @@ mod chains;
 mod demoted;
 mod founding;
 mod pairs;
+mod records;
 mod scope;
 mod spreading;
 mod voting;
@@ -48,6 +49,7 @@ pub(crate) struct Leases {
     holder: Holder,
     voting: Voting,
     spreading: Spreading,
+    recording: records::Recording,
     /// The state of the voter that is being written to the disk.
     writing: Option<(Ticket, Kept)>,
     /// Questions that wait for the disk.
@@ -95,6 +97,7 @@ impl Leases {
             voter: Voter::new(me, kept, granted, now),
             voting: Voting::new(Change::new(xxh3_64_with_seed(me.as_bytes(), seed))),
             spreading: Spreading::default(),
+            recording: records::Recording::default(),
             writing: None,
             waiting: Vec::new(),
             departing: Departing::default(),
@@ -133,6 +136,7 @@ impl Leases {
             self.ask(known, out, calls, inquiry);
         }
         self.poll_voters(known, out, calls);
+        self.poll_records(known, out, calls);
         self.spread_voters(known, out);
         self.tell(known);
         // If this node has just voted for itself, its tasks need not wait for another input.
@@ -142,6 +146,7 @@ impl Leases {
             self.holder.next_deadline(),
             self.voting.next_deadline(),
             self.spreading.next_deadline(),
+            self.recording.asks_at,
         ];
         let wait = |at: Duration| at.saturating_sub(now).max(PACE);
         let due = due.into_iter().flatten().min();

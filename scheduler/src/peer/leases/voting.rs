@@ -156,7 +156,7 @@ impl Leases {
         let settled = self
             .voter
             .settled_early(now)
-            .filter(|settled| settled.is_newer_than(&voters));
+            .filter(|settled| settled.is_newer_than(&voters) && !self.owes_records());
         if let Some(settled) = settled.filter(|_| self.may_vote(&known.leased, &known.life)) {
             return self.announce(known, &settled);
         }

@@ -201,6 +201,7 @@ fn add_volumes(
 ) -> Result<(), OrderError> {
     let desired = &known.desired;
     copies::check_versions(desired, spec)?;
+    super::volume::mirrors::check(desired, spec)?;
     shared_volumes::check(desired, spec)?;
     for order in shared_volumes::orders(desired, spec, before) {
         let server = match order {

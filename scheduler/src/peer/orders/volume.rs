@@ -4,6 +4,7 @@ pub(super) mod adopting;
 pub(in crate::peer) mod copies;
 pub(in crate::peer) mod group;
 pub(in crate::peer) mod listing;
+pub(in crate::peer) mod mirrors;
 pub(in crate::peer) mod moving;
 pub(in crate::peer) mod ownership;
 pub(super) mod renaming;

@@ -14,6 +14,8 @@ pub(crate) struct Votes {
     pub(crate) kept: Kept,
     /// The encoded name of the zone and state of its voter. Empty: there is none.
     pub(crate) zone: Vec<u8>,
+    /// The encoded records of mirrored volumes. Empty: there are none.
+    pub(crate) records: Vec<u8>,
     pub(crate) granted: Granted,
 }
 

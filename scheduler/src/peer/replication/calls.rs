@@ -27,6 +27,8 @@ pub(crate) enum Purpose {
     Lease,
     /// The same inside a zone.
     ZoneLease,
+    /// To read or store the records of mirrored volumes.
+    Records,
     /// To find the differences between two member lists, apart from a sync.
     Members,
     /// To tell a peer of members that its list lacks. The answer does not matter.

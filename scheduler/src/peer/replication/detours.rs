@@ -145,7 +145,10 @@ impl Detours {
         );
         if letter.is_answer
             || letter.asked_at <= *last
-            || !matches!(query, Query::Lease(_) | Query::ZoneLease { .. })
+            || !matches!(
+                query,
+                Query::Lease(_) | Query::ZoneLease { .. } | Query::Records(_)
+            )
         {
             return None;
         }

@@ -136,7 +136,7 @@ impl Running {
         let earlier = earlier.flat_map(|spec| &spec.container().mounts);
         let earlier = earlier.map(|mount| &mount.source);
         let existing: BTreeSet<&String> = here.chain(earlier).collect();
-        own.retain(|source| existing.contains(source));
+        own.retain(|source| existing.contains(source) || self.mirroring.has_attached(spec, source));
         own
     }
 

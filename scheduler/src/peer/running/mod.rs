@@ -4,7 +4,7 @@
 //! those that have to wait for others to stop (`preparing.rs`), handles what the runtimes report (`changes.rs`), and
 //! follows the updates of services (`updating.rs`). It also records the homes of volumes (`homes.rs`) and the finished
 //! runs of jobs (`jobs.rs`). Tasks of singletons also need a lease (`singletons.rs`). If a slot leaves this node on
-//! purpose, its data moves along (`moves.rs`). `copying/` keeps copies of the data on other nodes.
+//! purpose, its data moves along (`moves.rs`). `copying/` keeps copies of the data on other nodes, and `mirroring/` replicas.
 //!
 //! It never chooses a node for a slot, and starts nothing before this node has settled.
 
@@ -19,6 +19,7 @@ mod generic;
 mod homes;
 mod jobs;
 mod joined;
+mod mirroring;
 mod missing;
 mod moved_tasks;
 mod moves;
@@ -90,6 +91,7 @@ pub(crate) struct Running {
     claimed: BTreeSet<SlotKey>,
     pub(super) moves: Moves,
     pub(super) copying: Copying,
+    pub(super) mirroring: mirroring::Mirroring,
     /// Job runs that this node has finished, by service and the write that asked for the run.
     runs: BTreeMap<(ServiceId, u64), JobRecord>,
     /// Adopted tasks of jobs, the oldest first. Until its first sync, this node may not know their jobs.
@@ -123,6 +125,7 @@ impl Running {
             claimed: BTreeSet::new(),
             moves: Moves::default(),
             copying: Copying::default(),
+            mirroring: mirroring::Mirroring::default(),
             runs: BTreeMap::new(),
             adopted_runs: Vec::new(),
             have_run: BTreeMap::new(),
@@ -168,6 +171,7 @@ impl Running {
             .into_iter()
             .chain(self.updating.look_again_at())
             .chain(self.copying.look_again_at())
+            .chain(self.mirroring.look_again_at(now))
             .chain(jobs::next_run_at(known))
             .chain(self.moves.look_again_at(now));
         self.look_again_at = again.min();

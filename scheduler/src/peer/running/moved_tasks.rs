@@ -26,7 +26,12 @@ impl Running {
             writers.collect()
         };
         self.moves.poll(known, out, &writers);
+        self.poll_mirrors(known, out);
+        let frozen = self.copying.frozen().count();
         self.poll_copying(known, out);
+        if frozen != self.copying.frozen().count() {
+            self.poll_mirrors(known, out);
+        }
         let tasks = known
             .tasks
             .own
@@ -41,7 +46,9 @@ impl Running {
     /// Takes the next steps with the copies of volumes.
     fn poll_copying(&mut self, known: &mut Knowledge, out: &mut Outbox) {
         let mut copying = std::mem::take(&mut self.copying);
-        copying.poll(known, out, |known, group| self.writers_of(known, group));
+        copying.poll(known, out, &self.mirroring, |known, group| {
+            self.writers_of(known, group)
+        });
         self.copying = copying;
     }
 
@@ -58,27 +65,29 @@ impl Running {
             service.is_some_and(|one| one.spec.needs_lease())
                 && !self.singletons.contains_key(&task.report.id)
         };
-        // A lost engine reports no end. Without a fence, the driver finds out whether files still change.
-        let has_ended = |task: &LocalTask| {
-            task.is_stopping()
-                && match self.singletons.get(&task.report.id) {
-                    Some(singleton) => singleton.is_fenced(known.clock.now.boot),
-                    None => known.config.facts.has_lost_engine(),
-                }
-        };
         let was_healthy = |task: &LocalTask| {
             own.all()
                 .any(|other| other.slot_key() == task.slot_key() && other.report.ran_at.is_some())
         };
         if self.moves.frozen() == Some(group) || tasks().any(lacks_lease) {
             None
-        } else if tasks().all(has_ended) {
+        } else if tasks().all(|task| self.has_ended(known, task)) {
             Some(Writers::Stopped)
         } else if tasks().all(was_healthy) {
             Some(Writers::Running)
         } else {
             Some(Writers::SettingUp)
         }
+    }
+
+    /// Whether a task has ended, although a lost engine reports no end. Without a fence, the driver finds out whether files
+    /// still change.
+    pub(super) fn has_ended(&self, known: &Knowledge, task: &LocalTask) -> bool {
+        task.is_stopping()
+            && match self.singletons.get(&task.report.id) {
+                Some(singleton) => singleton.is_fenced(known.clock.now.boot),
+                None => known.config.facts.has_lost_engine(),
+            }
     }
 
     /// The groups whose last changes are being copied.

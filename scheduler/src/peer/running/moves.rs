@@ -5,6 +5,8 @@
 //! 3. The driver copies the last changes, and the other node puts the volumes in place.
 //! 4. This node records the other node as the home. From then on, all plans give the slots to that node.
 //!
+//! Mirrored volumes need no copy. Step 1 waits until the other node has a current replica, and step 3 unmounts the image.
+//!
 //! Only step 4 changes who may use the data, and only this node takes it. So if either node dies earlier, or the link
 //! breaks, the data is still at home here, and the tasks start here again. Nothing is deleted on this node.
 
@@ -52,13 +54,21 @@ impl Moves {
         current.map(|current| &current.wish.group)
     }
 
+    /// The group that is moving, and its target.
+    pub(super) fn under_way(&self) -> Option<(&Group, shoal_membership::NodeId)> {
+        self.current.as_ref().map(|one| (&one.wish.group, one.to))
+    }
+
     pub(super) fn kept(&self) -> &BTreeSet<SlotKey> {
         &self.kept
     }
 
     /// When to call [`Self::poll`] again at the latest (monotonic).
     pub(super) fn look_again_at(&self, now: Duration) -> Option<Duration> {
-        let deadline = self.current.as_ref().and_then(|current| current.deadline);
+        let deadline = self
+            .current
+            .as_ref()
+            .and_then(|current| current.look_again_at(now));
         deadline.or_else(|| self.setbacks.next_end(now))
     }
 

@@ -20,6 +20,7 @@ use crate::{
 const FINISHING_MARGIN: Duration = Duration::from_secs(120);
 /// The time after which the handover is requested again, because the disk may have failed.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const MIRROR_PACE: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -39,11 +40,12 @@ pub(super) struct Move {
     /// When it began (monotonic).
     began_at: Duration,
     /// When the last copy is given up, or when the handover is requested again (monotonic).
-    pub(super) deadline: Option<Duration>,
+    deadline: Option<Duration>,
     /// How the driver's copy has ended. `None`: it is under way.
     outcome: Option<Result<(), CopyFailure>>,
     bytes_done: u64,
     bytes: u64,
+    is_mirrored: bool,
 }
 
 /// The names of the services whose live tasks write to the volumes of a group, each with the task's slot.
@@ -61,8 +63,14 @@ impl Move {
         check(known, out, &wish.group, to, writers)?;
         let volumes: Vec<&String> = wish.group.volumes.keys().collect();
         tracing::info!(?volumes, to = %known.desired.name_for_people(&to), "moving volumes to another node");
+        let is_mirrored = wish.group.replica_on(known, &known.me()).is_some();
         Ok(Self {
-            step: Step::Copying(request_copy(out, wish, to, false)),
+            is_mirrored,
+            step: Step::Copying(if is_mirrored {
+                out.new_ticket()
+            } else {
+                request_copy(out, wish, to, false)
+            }),
             wish: wish.clone(),
             to,
             began_at: known.clock.now.monotonic,
@@ -83,6 +91,13 @@ impl Move {
             CopyNews::Done => self.outcome = Some(Ok(())),
             CopyNews::Failed(failure) => self.outcome = Some(Err(failure)),
         }
+    }
+
+    /// No driver tells of the progress of a mirror.
+    pub(super) fn look_again_at(&self, now: Duration) -> Option<Duration> {
+        self.is_mirrored
+            .then(|| now + MIRROR_PACE)
+            .or(self.deadline)
     }
 
     /// Whether no task may write to the volumes.
@@ -113,6 +128,9 @@ impl Move {
             out.effects.extend(self.ticket().map(Effect::CancelCopy));
             return may_go_on;
         }
+        if self.is_mirrored {
+            self.outcome = self.outcome_of_mirror(known);
+        }
         let group = &self.wish.group;
         match (self.step, self.outcome.take().transpose()?) {
             (Step::Copying(_), Some(())) => {
@@ -123,8 +141,10 @@ impl Move {
             (Step::Finishing(_), Some(())) => {
                 // Mark the volumes as outdated before the handover, because the agent may end at any moment. If a task
                 // starts here after all, its start removes the marks.
-                out.effects
-                    .push_back(Effect::Outdated(group.volumes.values().cloned().collect()));
+                if !self.is_mirrored {
+                    out.effects
+                        .push_back(Effect::Outdated(group.volumes.values().cloned().collect()));
+                }
                 (self.step, self.deadline) = (Step::HandingOver, None);
                 return Ok(self.hand_over(known, out));
             }
@@ -134,9 +154,42 @@ impl Move {
         if self.step == Step::Stopping && known.tasks.own.live().all(is_of_another) {
             let now = known.clock.now.monotonic;
             self.deadline = Some(now + now.saturating_sub(self.began_at) + FINISHING_MARGIN);
-            self.step = Step::Finishing(request_copy(out, &self.wish, self.to, true));
+            self.step = Step::Finishing(if self.is_mirrored {
+                out.new_ticket()
+            } else {
+                request_copy(out, &self.wish, self.to, true)
+            });
         }
         Ok(true)
+    }
+
+    /// What stands for the end of a copy if the volumes are mirrored.
+    fn outcome_of_mirror(&self, known: &Knowledge) -> Option<Result<(), CopyFailure>> {
+        let (group, desired) = (&self.wish.group, &known.desired);
+        let (own, to) = (
+            group.replica_on(known, &known.me())?,
+            desired.name_for_people(&self.to),
+        );
+        let is_current = own.current.contains(&self.to) && group.is_current_on(known, &self.to);
+        let refusal =
+            match desired.registry.trust().is_demoted(&self.to) || desired.is_distant(&self.to) {
+                true => Some("it is no manager in the same zone"),
+                false => own
+                    .refusals
+                    .iter()
+                    .find(|(node, _)| *node == self.to)
+                    .map(|(_, why)| why.as_str()),
+            };
+        match (self.step, refusal) {
+            (_, Some(why)) => Some(Err(CopyFailure::lasting(format!(
+                "{to} takes no replica: {why}"
+            )))),
+            (Step::Copying(_), _) => is_current.then_some(Ok(())),
+            _ if !is_current => Some(Err(CopyFailure::interruption(format!(
+                "the replica on {to} has fallen behind"
+            )))),
+            _ => (!own.is_primary).then_some(Ok(())),
+        }
     }
 
     /// Whether the move is still wanted. An error says why it can't go on, although it is.
@@ -151,6 +204,11 @@ impl Move {
         {
             let reason = "copying the last changes has taken too long".to_owned();
             return Err(CopyFailure::interruption(reason));
+        }
+        if self.is_mirrored != self.wish.group.replica_on(known, &known.me()).is_some() {
+            return Err(CopyFailure::interruption(
+                "its mirror was turned on or off".to_owned(),
+            ));
         }
         check_node(known, &self.wish.group, self.to).map(|()| true)
     }

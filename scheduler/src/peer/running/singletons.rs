@@ -213,7 +213,11 @@ impl Running {
 
     /// Says which leases the tasks need, tells the fences about renewed leases, and stops tasks whose lease ends soon.
     pub(crate) fn poll_singletons(&mut self, known: &mut Knowledge, out: &mut Outbox) {
-        let restores = self.copying.leases().map(|lease| (lease, false));
+        let restores = self
+            .copying
+            .leases()
+            .chain(self.mirroring.leases())
+            .map(|lease| (lease, false));
         let mut wanted: BTreeMap<ServiceId, bool> = restores.collect();
         if self.singletons.is_empty() && wanted.is_empty() && known.leased.wanted.is_empty() {
             return;
@@ -279,7 +283,7 @@ fn advice_if_alone(known: &Knowledge, id: TaskId) -> Option<String> {
 }
 
 /// Whether a task runs, or may do so soon.
-fn is_with_runtime(task: &LocalTask) -> bool {
+pub(super) fn is_with_runtime(task: &LocalTask) -> bool {
     let has_ended = task.report.state.is_terminal();
     task.starts_at.is_none() && !task.is_held() && !has_ended
 }

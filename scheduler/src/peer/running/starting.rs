@@ -165,8 +165,9 @@ impl Running {
             Err(missing) => return self.wait_for(known, out, id, missing),
         };
         let are_free = self.volumes_are_free(&known.tasks, id, &spec);
-        if let Err(missing) =
-            are_free.and_then(|()| self.check_no_volume_is_frozen(&known.tasks, id, &spec))
+        if let Err(missing) = are_free
+            .and_then(|()| self.check_no_volume_is_frozen(&known.tasks, id, &spec))
+            .and_then(|()| self.check_mirror(known, &spec))
         {
             return self.wait_for(known, out, id, missing);
         }

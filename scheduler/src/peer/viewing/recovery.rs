@@ -27,13 +27,14 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             name: copies::name_of(desired, &slot, &group),
             services: group.slots.iter().map(|slot| slot.0).collect(),
             home: group.from.to_string(),
+            mirror: super::mirrors::state_of(known, &group),
             volumes: group.volumes.into_keys().collect(),
             step: situation.step(),
             words: situation.words(),
             restorable: situation
                 .copy
                 .as_ref()
-                .filter(|copy| !situation.is_readable() && (copy.is_last || !is_shutting_down))
+                .filter(|copy| !situation.has_all_writes() && (copy.is_last || !is_shutting_down))
                 .map(|copy| copy.id.clone()),
             standby: standbys
                 .first()
@@ -67,6 +68,7 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
     other_writers.dedup();
     DataOverview {
         copied: copied.collect(),
+
         other_writers,
         can_copy_together: !catalog
             .roster()
@@ -103,7 +105,10 @@ pub(super) fn explain_pending(known: &Knowledge, pending: &mut Vec<PendingSlot>)
         }
         let has_no_copy = situation.step() == Step::Blocked(Obstacle::NoCopy)
             && situation.absent_keepers.is_empty();
-        let is_stopped = matches!(situation.step(), Step::LastCopy | Step::Restore);
+        let is_stopped = matches!(
+            situation.step(),
+            Step::LastCopy | Step::Restore | Step::TakeOver
+        );
         for key @ (service, slot) in group
             .slots
             .iter()
@@ -137,6 +142,20 @@ pub(super) fn explain_pending(known: &Knowledge, pending: &mut Vec<PendingSlot>)
 pub(super) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
     let overview = overview(known);
     view.warnings.extend(overview.warnings());
+    view.warnings.extend(super::mirrors::warnings(known));
+    for data in &overview.copied {
+        if let Some(trouble) = data
+            .mirror
+            .as_ref()
+            .and_then(|mirror| mirror.trouble.clone())
+            && let Some(first) = view
+                .copies
+                .iter_mut()
+                .find(|one| data.services.contains(&one.service))
+        {
+            first.troubles.insert(0, trouble);
+        }
+    }
     for data in overview
         .copied
         .iter()

@@ -8,6 +8,7 @@ mod data;
 mod differential;
 mod elsewhere;
 mod keeping;
+mod mirror;
 mod newest;
 mod recovery;
 mod upgrade;

@@ -12,6 +12,7 @@ use shoal_api_types::{
 };
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    recovery::{DataOverview, MirrorState},
     spec::{Protocol, PublishMode, ServiceSpec},
     task::TaskState,
     view::{ClusterView, ServiceView, TaskView},
@@ -26,6 +27,8 @@ pub(super) struct App<'a> {
     pub(super) services: Vec<&'a ServiceView>,
     pub(super) tasks: Vec<&'a TaskView>,
     pub(super) volumes: Vec<&'a VolumeStatus>,
+    /// The mirrors, by the names of their volumes.
+    pub(super) mirrors: BTreeMap<&'a str, &'a MirrorState>,
     /// How many folders and volumes its copies and backups leave out.
     left_out: usize,
 }
@@ -42,7 +45,11 @@ pub(super) fn span(seconds: u64) -> String {
 }
 
 impl<'a> App<'a> {
-    pub(super) fn all(view: &'a ClusterView, protection: &'a Protection) -> Apps<'a> {
+    pub(super) fn all(
+        view: &'a ClusterView,
+        protection: &'a Protection,
+        recovery: &'a DataOverview,
+    ) -> Apps<'a> {
         let (mut apps, mut names) = (Apps::new(), BTreeMap::new());
         for service in view.services.values().filter(|one| !one.spec.is_one_off()) {
             let name = service.spec.stack().unwrap_or(&service.spec.name);
@@ -61,7 +68,11 @@ impl<'a> App<'a> {
                 .and_then(|one| add(&one.spec.name, &|app| app.tasks.push(task)));
         }
         for volume in &protection.volumes {
-            add(&volume.service, &|app| app.volumes.push(volume));
+            add(&volume.service, &|app| {
+                app.volumes.push(volume);
+                app.mirrors
+                    .extend(Some(volume.name.as_str()).zip(recovery.mirror_of(&volume.name)));
+            });
         }
         for one in &protection.left_out {
             add(&one.service, &|app| app.left_out += 1);
@@ -165,7 +176,22 @@ impl<'a> App<'a> {
         let backup = saved.map_or("no backup".to_owned(), |at| {
             format!("backup {} ago", span(now.saturating_sub(at)))
         });
-        Vec::from_iter([copies, backup].into_iter().chain(left_out)).join(", ")
+        let mirrors = Vec::from_iter(
+            self.volumes
+                .iter()
+                .filter_map(|one| self.mirrors.get(one.name.as_str())),
+        );
+        let mirror = mirrors.first().map(|first| {
+            format!(
+                "{}{first}",
+                if mirrors.len() < self.volumes.len() {
+                    "partly "
+                } else {
+                    ""
+                }
+            )
+        });
+        Vec::from_iter(mirror.into_iter().chain([copies, backup]).chain(left_out)).join(", ")
     }
 
     fn outdated_folders(&self, view: &ClusterView) -> BTreeSet<String> {

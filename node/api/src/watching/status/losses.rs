@@ -23,6 +23,7 @@ enum Loss {
     Majority,
     OnlyMachine,
     Restore { after: u64, writes: u64 },
+    TakeOver,
     Restart,
 }
 
@@ -42,6 +43,9 @@ impl Loss {
                 span(after),
                 span(writes)
             ),
+            Self::TakeOver => {
+                "back on another machine within seconds, with all flushed writes".to_owned()
+            }
             Self::Restart => "back on another machine within seconds".to_owned(),
         }
     }
@@ -112,6 +116,10 @@ impl Death<'_> {
                     .iter()
                     .find(|one| one.spec.name == volume.service)?
                     .spec;
+                let mirror = app.mirrors.get(volume.name.as_str());
+                if mirror.is_some_and(|mirror| !mirror.replicas.is_empty()) {
+                    return Some(Loss::TakeOver);
+                }
                 let Some((settings, newest)) = spec
                     .copies()
                     .zip(volume.good_copies().map(|copy| copy.taken_at).max())
@@ -128,7 +136,7 @@ impl Death<'_> {
                 };
                 let after = settings
                     .restore_after
-                    .filter(|_| self.has_majority || spec.is_per_zone());
+                    .filter(|_| mirror.is_none() && (self.has_majority || spec.is_per_zone()));
                 Some(after.map_or(Loss::ManualRestore, |after| Loss::Restore {
                     after: after.as_secs(),
                     writes: age.max(settings.every.as_secs()),

@@ -46,7 +46,11 @@ pub(crate) async fn get(
     if let Some(name) = only {
         zone::narrow(&handle, name, &mut view, &mut protection, &mut alarms).await?;
     }
-    let (apps, sites) = (apps::App::all(&view, &protection), sites::sites(&handle));
+    let recovery = handle.recovery();
+    let (apps, sites) = (
+        apps::App::all(&view, &protection, &recovery),
+        sites::sites(&handle),
+    );
     let tenant = handle
         .person
         .as_ref()

@@ -9,10 +9,10 @@ use shoal_membership::{
 
 use super::{copies, group::Group};
 use crate::{
-    observed::{GroupReport, Phase},
+    observed::{GroupReport, Persistence, Phase},
     peer::{Knowledge, knowledge::leased::lease_of},
     reconcile::SlotKey,
-    recovery::{Home, NewestCopy, Silence, Situation, Standby},
+    recovery::{Home, NewestCopy, Replicas, Silence, Situation, Standby},
     spec::{Copies, ServiceSpec},
     task::ServiceId,
     view::NodeStatus,
@@ -64,15 +64,18 @@ impl Assessment {
                 .filter(|keeper| *keeper != group.from),
         );
         let spec = desired.catalog.services().get(&slot.0).map(|one| &one.spec);
+        let home = home(known, group.from, (&report, data.reboots), majority_since);
+        let (home, replicas) = with_replicas(known, group, home);
         let situation = Situation {
             subject: spec
                 .map_or("", |spec| spec.stack().unwrap_or(&spec.name))
                 .to_owned(),
             home_name: desired.name_for_people(&group.from),
-            home: home(known, group.from, (&report, data.reboots), majority_since),
-            restore_after: settings
-                .restore_after
-                .filter(|_| leases_of(known, group).is_some()),
+            home,
+            replicas,
+            restore_after: settings.restore_after.filter(|_| {
+                leases_of(known, group).is_some() || group.wanted_image(desired).is_some()
+            }),
             has_majority: majority_since.is_some(),
             copy: copies
                 .iter()
@@ -116,7 +119,14 @@ impl Assessment {
         let (mut nodes, obstacle) = group.targets(desired, &known.placing, slot);
         let mut obstacle = obstacle.map(|(_, words)| words);
         let is_sick = matches!(self.situation.home, Home::Sick { .. });
-        nodes.retain(|node| is_up(known, node));
+        let needs_replica = self
+            .situation
+            .replicas
+            .as_ref()
+            .is_some_and(|all| all.is_one_up);
+        nodes.retain(|node| {
+            is_up(known, node) && (!needs_replica || group.is_current_on(known, node))
+        });
         nodes.retain(|node| {
             let is_old = is_sick
                 && catalog
@@ -135,7 +145,7 @@ impl Assessment {
                 .copies()
                 .of(&catalog.data_slot(slot), CopyTopic::Trouble);
             troubles
-                .find(|(other, _)| other == node)
+                .find(|(other, _)| other == node && !needs_replica)
                 .map(|(_, record)| record.trouble.clone())
         };
         let was_sick = |node: &NodeId| known.nodes.data_of(&known.clock, node).was_sick;
@@ -177,6 +187,40 @@ impl Assessment {
         };
         self.standbys = nodes;
     }
+}
+
+/// Adds the replicas. Data also counts as mirrored if its home has failed before it could turn that off.
+fn with_replicas(known: &Knowledge, group: &Group, mut home: Home) -> (Home, Option<Replicas>) {
+    let desired = &known.desired;
+    let is_wanted = group.wanted_image(desired).is_some();
+    if home == Home::Healthy && !is_wanted {
+        return (home, None);
+    }
+    let is_demoted = |node: &NodeId| desired.registry.trust().is_demoted(node);
+    if home == Home::Healthy && is_demoted(&group.from) {
+        home = Home::Sick {
+            why: "no mirror can be, because it is a worker".to_owned(),
+            persistence: Persistence::Chronic,
+            is_readable: true,
+            failure: None,
+        };
+    }
+    let others = desired
+        .catalog
+        .roster()
+        .keys()
+        .filter(|node| **node != group.from && !is_demoted(node));
+    let (up, down): (Vec<&NodeId>, Vec<_>) = others
+        .filter(|node| group.is_current_on(known, node))
+        .partition(|node| is_up(known, node));
+    let replicas = Replicas {
+        is_one_up: !up.is_empty(),
+        absent: down
+            .into_iter()
+            .map(|node| desired.name_for_people(node))
+            .collect(),
+    };
+    (home, (is_wanted || replicas.is_one_up).then_some(replicas))
 }
 
 /// The last copies that the home reports, and then those in the registry.

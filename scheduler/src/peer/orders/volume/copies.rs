@@ -181,7 +181,13 @@ pub(in crate::peer::orders) fn takeover(
         let home = VolumeHome {
             node: desired.me().to_string(),
             first_used_at: ownership::first_use(desired, slot.1, home),
-            restore: Some(restore.clone()),
+            restore: Some(Restore {
+                first_generation: home
+                    .restore
+                    .as_ref()
+                    .map_or(restore.first_generation, |own| own.first_generation),
+                ..restore.clone()
+            }),
             ..home.only(is_restored)?
         };
         Some((

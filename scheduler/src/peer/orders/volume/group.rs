@@ -39,7 +39,7 @@ fn name_of(source: &str, service: &str, slot: Slot) -> String {
     volume::name_on_engine(source, service, &slot.to_string(), "{{.Node.Hostname}}")
 }
 
-fn names_of(slot: Slot, home: &VolumeHome) -> impl Iterator<Item = String> {
+pub(in crate::peer) fn names_of(slot: Slot, home: &VolumeHome) -> impl Iterator<Item = String> {
     let sources = home.volumes();
     sources.map(move |source| name_of(source, &home.service, slot))
 }
@@ -115,7 +115,16 @@ impl Group {
             let name = slot_for_people(desired, slot);
             return Err(format!("{name} has no data in a local volume"));
         };
+        // A replica takes over without the help of the home.
+        let is_mirrored = || {
+            desired
+                .catalog
+                .services()
+                .get(&slot.0)
+                .is_some_and(|one| one.spec.mirror().is_some())
+        };
         if desired.registry.trust().is_demoted(&from)
+            && !is_mirrored()
             && !desired.catalog.per_zone().contains(&slot.0)
         {
             let node = desired.name_for_people(&from);

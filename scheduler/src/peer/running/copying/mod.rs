@@ -56,12 +56,16 @@ pub(super) enum Writers {
     /// One of them has not been healthy yet.
     SettingUp,
     Running,
+    /// The volumes are in a mirror that is not mounted here.
+    Unmounted,
 }
 
 /// What the driver has found out about this machine.
 #[derive(Debug, Default)]
 struct Machine {
     faults: Vec<DiskFault>,
+    /// The same for the images of mirrored volumes.
+    image_faults: Vec<DiskFault>,
     other_writers: Vec<OtherWriter>,
     reboots: bool,
     health: health::Health,
@@ -134,6 +138,7 @@ impl Copying {
         match finding {
             Finding::DiskFaults(faults) => self.machine.faults = faults,
             Finding::OtherWriters(writers) => self.machine.other_writers = writers,
+            Finding::Image(..) => {}
             Finding::Reboots => self.machine.reboots = true,
             Finding::Paused(name, pause) => {
                 if let Some(schedule) = self.taking.schedule_of(&name) {
@@ -168,9 +173,11 @@ impl Copying {
         &mut self,
         known: &mut Knowledge,
         out: &mut Outbox,
+        mirroring: &super::mirroring::Mirroring,
         writers: impl Fn(&Knowledge, &Group) -> Option<Writers>,
     ) {
         self.jobs.wakes_at = None;
+        self.machine.image_faults = mirroring.faults();
         let (now, sickness) = (known.clock.now, self.machine.sickness(known));
         self.machine.was_healthy |= sickness.is_none();
         self.machine.is_booting = !self.machine.was_healthy && now.boot < BOOT_TIME;
@@ -191,10 +198,14 @@ impl Copying {
             .into_iter()
             .filter(|(slot, ..)| known.desired.may_keep_data(&known.me(), slot.0))
             .partition(|(_, group, _)| group.from == known.me());
-        let own = Vec::from_iter(
-            own.into_iter()
-                .filter_map(|copied| writers(known, &copied.1).map(|writers| (copied, writers))),
-        );
+        let own = Vec::from_iter(own.into_iter().filter_map(|copied| {
+            let writers = if mirroring.withholds(&copied.1) {
+                Writers::Unmounted
+            } else {
+                writers(known, &copied.1)?
+            };
+            Some((copied, writers))
+        }));
         let stays = known.life.stopping.is_none();
         others.retain(|_| stays);
         self.taking
@@ -205,7 +216,7 @@ impl Copying {
             self.setting_aside
                 .poll(known, out, &mut self.jobs, is_restored_here);
         }
-        known.life.owes_last_copy = self.taking.owes_last_copy();
+        known.life.owes_last_copy = self.taking.owes_last_copy() || mirroring.is_primary();
         let report = DataReport {
             sickness: sickness.filter(|_| tells_health).unwrap_or_default(),
             was_sick: tells_health && self.machine.health.was_sick(&mut self.jobs, now.monotonic),
@@ -216,6 +227,7 @@ impl Copying {
                 .iter()
                 .any(|fault| fault.volume.is_none()),
             groups: self.taking.reports(),
+            images: mirroring.reports(known),
             other_writers: self
                 .machine
                 .other_writers

@@ -28,6 +28,13 @@ const AGAIN_AFTER: Duration = Duration::from_secs(180);
 /// How often this node checks whether the fences have ended the tasks.
 const PACE: Duration = Duration::from_millis(500);
 
+/// How long a sickness is brief if a replica can take over: on a machine that boots, while the data is readable, and otherwise.
+const MIRROR_PATIENCE: [Duration; 3] = [
+    Duration::from_secs(60),
+    Duration::from_secs(10),
+    Duration::from_secs(2),
+];
+
 /// The groups of this node, by the names of their snapshots.
 #[derive(Debug, Default)]
 pub(super) struct Taking(BTreeMap<String, Held>);
@@ -46,6 +53,8 @@ struct Held {
     /// When the last copy has failed (monotonic).
     failed_at: Duration,
     report: GroupReport,
+    /// Whether replicas have its writes, so that it needs no last copy.
+    is_mirrored: bool,
 }
 
 #[derive(Debug)]
@@ -75,10 +84,9 @@ impl Taking {
 
     /// The leases that this node keeps until it has a last copy. If that fails, it might not get them again.
     pub(super) fn leases(&self) -> impl Iterator<Item = ServiceId> {
-        let uncopied = self
-            .0
-            .values()
-            .filter(|held| held.report.last_copies.is_empty() && !held.report.is_unreadable);
+        let uncopied = self.0.values().filter(|held| {
+            held.report.last_copies.is_empty() && !held.report.is_unreadable && !held.is_mirrored
+        });
         uncopied
             .flat_map(|held| &held.departure)
             .flat_map(|one| one.leases.iter().copied())
@@ -114,12 +122,14 @@ impl Taking {
                 (held.slot, held.group, held.generation) =
                     (*slot, group.clone(), group.generation(&known.desired));
             }
+            held.is_mirrored =
+                *writers == Writers::Unmounted || group.replica_on(known, &known.me()).is_some();
             held.note_health(known, jobs, machine, settings);
             let departs = known.life.is_leaving()
                 || (!held.report.sickness.is_empty()
                     && matches!(
                         Assessment::of(known, copied).situation.step(),
-                        Step::LastCopy | Step::Restore
+                        Step::LastCopy | Step::Restore | Step::TakeOver
                     ));
             if departs != held.departure.is_some() {
                 held.start_over(known, out, jobs);
@@ -130,6 +140,8 @@ impl Taking {
                 });
             }
             match departs {
+                true if held.is_mirrored => {}
+                false if *writers == Writers::Unmounted => held.start_over(known, out, jobs),
                 true => held.make_last_copy(known, out, jobs, settings, *writers),
                 false => held.make_copies(known, out, jobs, settings, *writers),
             }
@@ -159,6 +171,7 @@ impl Held {
             departure: None,
             failed_at: Duration::ZERO,
             report: GroupReport::default(),
+            is_mirrored: false,
         }
     }
 
@@ -175,6 +188,7 @@ impl Held {
     fn owes_last_copy(&self) -> bool {
         self.report.last_copies.is_empty()
             && !self.report.is_unreadable
+            && !self.is_mirrored
             && self
                 .departure
                 .as_ref()
@@ -189,12 +203,16 @@ impl Held {
         settings: &Copies,
     ) {
         let now = known.clock.now.monotonic;
-        let faults = machine.faults.iter().filter(|fault| {
-            fault
-                .volume
-                .as_ref()
-                .is_some_and(|name| self.group.volumes.contains_key(name))
-        });
+        let faults = machine
+            .faults
+            .iter()
+            .chain(&machine.image_faults)
+            .filter(|fault| {
+                fault
+                    .volume
+                    .as_ref()
+                    .is_some_and(|name| self.group.volumes.contains_key(name))
+            });
         let fault = faults.min_by_key(|fault| fault.is_readable);
         let sickness = fault
             .map(|fault| fault.words.clone())
@@ -214,7 +232,11 @@ impl Held {
             return;
         }
         let wait = settings.restore_after.unwrap_or_default();
+        let [booting, readable, unreadable] = MIRROR_PATIENCE;
         let patience = match self.report.is_unreadable {
+            true if self.is_mirrored => unreadable,
+            false if self.is_mirrored && machine.is_booting => booting,
+            false if self.is_mirrored => readable,
             _ if machine.is_booting => BOOT_TIME.max(wait),
             true => wait,
             false if self.health.has_relapsed() => Duration::ZERO,

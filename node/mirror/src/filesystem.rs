@@ -1,0 +1,149 @@
+//! The ext4 in an image: creates, mounts, flushes and enlarges it, with the programs of e2fsprogs and util-linux.
+
+use std::{
+    ffi::OsStr,
+    fs, io,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use rustix::mount::{UnmountFlags, unmount};
+
+use crate::{
+    Error, Place,
+    image::{self, Image, REGION},
+};
+
+const SIZE_MIN: u64 = 2 << 30;
+/// An image grows when this share of its blocks or inodes is used.
+const FULL_PERCENT: u64 = 70;
+
+/// The size of a new image for data of so many bytes.
+#[must_use]
+pub fn size_for(data: u64) -> u64 {
+    (data.saturating_mul(2) / REGION * REGION).max(SIZE_MIN)
+}
+
+fn run(program: &str, options: &[&str], paths: &[&dyn AsRef<OsStr>]) -> Result<String, Error> {
+    let output = Command::new(program)
+        .args(options)
+        .args(paths)
+        .stdin(Stdio::null())
+        .output();
+    let said = match output {
+        Ok(output) if output.status.success() => {
+            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        }
+        Ok(output) => Vec::from_iter(
+            String::from_utf8_lossy(&output.stderr)
+                .split_whitespace()
+                .take(40),
+        )
+        .join(" "),
+        Err(error) => error.to_string(),
+    };
+    Err(Error::Program {
+        program: program.to_owned(),
+        said,
+    })
+}
+
+pub(crate) fn format(image: &Image, size: u64) -> Result<(), Error> {
+    image.reserve(size)?;
+    // A new file has only zeros.
+    let lazy = "nodiscard,lazy_itable_init=1,lazy_journal_init=1";
+    run(
+        "mke2fs",
+        &[
+            "-qF", "-t", "ext4", "-T", "default", "-b", "4096", "-m", "0", "-E", lazy,
+        ],
+        &[&image.folder.join(image::FILE)],
+    )?;
+    // mke2fs may have punched holes.
+    image.reserve(size)
+}
+
+pub(crate) fn device_file(place: &Place) -> PathBuf {
+    place.run.join("device")
+}
+
+/// Removes the mounts of a helper that has ended.
+pub(crate) fn clean_up(place: &Place) {
+    for path in [place.mount_point(), device_file(place)] {
+        while unmount(&path, UnmountFlags::DETACH).is_ok() {}
+    }
+    // So nothing can write there by mistake. This fails if it was never mounted.
+    let _ = fs::remove_dir(place.mount_point());
+}
+
+/// A mounted image.
+pub(crate) struct Mount {
+    point: PathBuf,
+    file: PathBuf,
+    /// The loop device. It ends with the mount.
+    device: String,
+}
+
+impl Mount {
+    pub(crate) fn new(place: &Place) -> Result<Self, Error> {
+        let (point, file) = (place.mount_point(), device_file(place));
+        fs::create_dir_all(&point)?;
+        refresh_size(&file)?;
+        run(
+            "mount",
+            &[
+                "-t",
+                "ext4",
+                "-o",
+                "loop,noatime,noinit_itable,errors=remount-ro",
+            ],
+            &[&file, &point],
+        )?;
+        let device = run("findmnt", &["-fno", "SOURCE", "--mountpoint"], &[&point])?;
+        // Without this, older kernels send each page by itself, which is only slower.
+        let _ = run("losetup", &["--direct-io=on"], &[&device]);
+        Ok(Self {
+            point,
+            file,
+            device,
+        })
+    }
+
+    pub(crate) fn flush(&self) -> Result<(), Error> {
+        run("sync", &["-f"], &[&self.point]).map(drop)
+    }
+
+    /// The size that the image needs, if the file system must grow. `size`: the present one.
+    pub(crate) fn needed_size(&self, size: u64, least: u64) -> Result<Option<u64>, Error> {
+        let usage = rustix::fs::statvfs(&self.point).map_err(io::Error::from)?;
+        let is_full = [
+            (usage.f_bavail, usage.f_blocks),
+            (usage.f_ffree, usage.f_files),
+        ]
+        .iter()
+        .any(|(free, all)| free * 100 < all * (100 - FULL_PERCENT));
+        // The last growth was interrupted.
+        let is_behind = usage.f_blocks * usage.f_frsize < size / 4 * 3;
+        Ok(match least > size || (is_full && !is_behind) {
+            true => Some(least.max(size + size / 2).next_multiple_of(REGION)),
+            false => is_behind.then_some(size),
+        })
+    }
+
+    /// Lets the file system fill the image.
+    pub(crate) fn grow(&self) -> Result<(), Error> {
+        refresh_size(&self.file)?;
+        run("losetup", &["--set-capacity"], &[&self.device])?;
+        run("resize2fs", &[], &[&self.device]).map(drop)
+    }
+
+    pub(crate) fn end(self) -> Result<(), Error> {
+        self.flush()?;
+        run("umount", &["--lazy"], &[&self.point, &self.file]).map(drop)
+    }
+}
+
+/// Linux 6.12 gives a loop device the size that it last saw of its file, which is 0 at first.
+fn refresh_size(file: &Path) -> Result<(), Error> {
+    run("stat", &["-c", "%s"], &[&file]).map(drop)
+}

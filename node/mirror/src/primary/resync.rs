@@ -1,0 +1,99 @@
+//! Makes a replica current while the app goes on: compares all pieces, and sends those that differ beside the new writes.
+//!
+//! The replica collects them in a stage. While it applies a large one, it takes no frames. So that the app need not wait,
+//! its writes are only noted then, and follow in a smaller stage.
+
+use shoal_membership::codec;
+
+use super::{link::Link, state::BACKLOG_MAX};
+use crate::{
+    frame::Kind,
+    image::{DIGEST_BYTES, PIECE, REGION},
+};
+
+/// The app may have to wait until a stage of this size is applied.
+const SMALL_STAGE_BYTES: u64 = 16 << 20;
+/// An app may write so fast that the stages get no smaller.
+const STAGES_MAX: u32 = 5;
+
+pub(super) fn run(link: Link<'_>) -> Option<()> {
+    link.wait(|session| session.room.is_some())?;
+    for count in 1.. {
+        let (missed, bytes_before) = link.with(|session| {
+            session.push(Kind::Stage.frame(0, &[]));
+            (
+                session.missed.take().unwrap_or_default(),
+                session.total_bytes,
+            )
+        })?;
+        if count == 1 {
+            (0..)
+                .map(|index| index * REGION)
+                .take_while(|region| *region < link.primary.image.size())
+                .try_for_each(|region| compare(link, region))?;
+        } else {
+            let pieces =
+                (0..missed.len() * 64).filter(|piece| missed[piece / 64] >> (piece % 64) & 1 == 1);
+            pieces
+                .into_iter()
+                .try_for_each(|piece| send(link, piece as u64 * PIECE))?;
+        }
+        let (end, is_last) = link.with_state(|state| {
+            let session = state.sessions.get_mut(&link.node)?;
+            let is_last =
+                session.total_bytes - bytes_before <= SMALL_STAGE_BYTES || count == STAGES_MAX;
+            session.missed = (!is_last).then(Vec::new);
+            Some((
+                session.push(Kind::Commit.frame(
+                    link.primary.image.size(),
+                    &codec::encode(state.roster.latest()),
+                )),
+                is_last,
+            ))
+        })?;
+        link.wait(|session| session.done >= end)?;
+        if is_last {
+            break;
+        }
+    }
+    link.with_state(|state| {
+        state.refusals.remove(&link.node);
+        state.change(|roster| roster.add(link.node));
+        Some(())
+    })
+}
+
+fn compare(link: Link<'_>, region: u64) -> Option<()> {
+    // An answer may be lost with its connection.
+    let (ours, theirs) = loop {
+        let end = link.with(|session| session.push(Kind::Digests.frame(region, &[])))?;
+        let ours = link.primary.or_fail(link.primary.image.digests(region));
+        link.wait(|session| session.done >= end)?;
+        if let Some((_, theirs)) = link
+            .with(|session| session.digests.take())?
+            .filter(|(at, _)| *at == region)
+        {
+            break (ours, theirs);
+        }
+    };
+    let mut theirs = theirs.chunks(DIGEST_BYTES);
+    let mut different = (0..)
+        .zip(ours.chunks(DIGEST_BYTES))
+        .filter(|(_, ours)| theirs.next() != Some(ours));
+    different.try_for_each(|(index, _)| send(link, region + index * PIECE))
+}
+
+fn send(link: Link<'_>, offset: u64) -> Option<()> {
+    let mut piece = vec![0; PIECE as usize];
+    // An app that keeps the backlog full must not starve the resync.
+    let done = link.with(|session| session.done)?;
+    link.wait(|session| {
+        session.backlog_bytes < BACKLOG_MAX / 4
+            || (session.done > done && session.backlog_bytes < BACKLOG_MAX + BACKLOG_MAX / 4)
+    })?;
+    link.with(|session| {
+        link.primary
+            .or_fail(link.primary.image.read(offset, &mut piece));
+        session.push(Kind::Write.frame(offset, &piece));
+    })
+}

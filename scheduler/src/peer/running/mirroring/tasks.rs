@@ -1,0 +1,196 @@
+//! Keeps tasks away from volumes that are not where they belong: in their image, or copied out of it.
+
+use std::collections::BTreeSet;
+
+use super::{Mirroring, Usage, image::Image};
+use crate::{
+    mirror::Duty,
+    peer::{
+        Knowledge, Outbox,
+        orders::volume::group::Group,
+        running::{Running, missing::Missing, singletons::is_with_runtime},
+    },
+    reconcile::LocalTask,
+    spec::ServiceSpec,
+    volume::name_on_engine,
+};
+
+fn volumes_of(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let mounts = spec
+        .container()
+        .mounts
+        .iter()
+        .filter(|mount| mount.is_local_volume());
+    mounts.map(|mount| name_on_engine(&mount.source, &spec.name, "1", ""))
+}
+
+impl Image {
+    /// Whether a task has the right files of a volume, and the driver leaves them alone.
+    fn is_in_place(&self, volume: &str) -> bool {
+        match self.app.volumes.contains_key(volume) {
+            true => {
+                self.status.attached.contains(volume) && self.app.is_in(&self.status.header, volume)
+            }
+            false => !self.status.header.volumes.contains_key(volume),
+        }
+    }
+
+    /// Whether the voters know that, too.
+    fn is_ready(&self, volume: &str) -> bool {
+        let stored = &self.claiming.stored;
+        self.is_in_place(volume)
+            && stored.exists()
+            && stored.volumes.get(volume) == self.status.header.volumes.get(volume)
+            && matches!(&self.duty, Some(Duty::Serve(serving)) if serving.volumes.is_some())
+    }
+
+    /// Whether a task must stop using a volume.
+    fn evicts(&self, volume: &str) -> bool {
+        let (is_attached, is_listed) = (
+            self.status.attached.contains(volume),
+            self.status.header.volumes.contains_key(volume),
+        );
+        match &self.duty {
+            Some(Duty::Serve(serving)) if serving.volumes.is_some() && serving.stored.exists() => {
+                !self.is_in_place(volume)
+            }
+            Some(Duty::Serve(serving)) if is_attached => {
+                serving.volumes.is_none() && serving.stored.exists()
+            }
+            _ => is_attached || (self.is_home && is_listed),
+        }
+    }
+
+    fn lack(&self, known: &Knowledge, name: &str) -> Missing {
+        let elsewhere = self.app.home.filter(|home| *home != known.me());
+        let why = match (&self.status.trouble, elsewhere) {
+            (_, Some(home)) => format!(
+                "it is on {}. To move this task's data there: shoal volume move",
+                known.desired.name_for_people(&home)
+            ),
+            _ if known.desired.is_demoted() => "only managers have replicas".to_owned(),
+            _ if self.is_stale => "this machine's replica lacks the latest writes".to_owned(),
+            (Some(trouble), _) => trouble.clone(),
+            _ if self.claiming.stored.exists() => {
+                "its volumes are being copied or mounted".to_owned()
+            }
+            _ => "most voters must agree that this machine has all writes".to_owned(),
+        };
+        let words = format!("preparing; waits for the mirror of {name}: {why}");
+        match self.app.home.is_none() && (known.desired.is_demoted() || self.is_stale) {
+            true => Missing::here(words),
+            false => Missing::anywhere(words),
+        }
+    }
+}
+
+impl Mirroring {
+    /// Whether the volumes of a group can't be read now, because their image is not mounted.
+    pub(in crate::peer::running) fn withholds(&self, group: &Group) -> bool {
+        self.images.values().any(|image| {
+            group.volumes.keys().any(|name| {
+                !image.is_in_place(name)
+                    && (image.is_stale
+                        || image.claiming.read_at.is_none()
+                        || image.status.header.volumes.contains_key(name))
+            })
+        })
+    }
+
+    /// Whether a volume on this node has the files from an image.
+    pub(in crate::peer::running) fn has_attached(&self, spec: &ServiceSpec, source: &str) -> bool {
+        let image = spec.stack().and_then(|name| self.images.get(name));
+        image.is_some_and(|image| {
+            image
+                .status
+                .attached
+                .contains(&name_on_engine(source, &spec.name, "1", ""))
+        })
+    }
+}
+
+impl Running {
+    /// Checks that a new task would find its data.
+    pub(in crate::peer::running) fn check_mirror(
+        &mut self,
+        known: &Knowledge,
+        spec: &ServiceSpec,
+    ) -> Result<(), Missing> {
+        if let Some(name) = spec.mirror()
+            && self.mirroring.awaited.insert(name.to_owned())
+        {
+            self.based_on = None;
+            return Err(Missing::anywhere("preparing".to_owned()));
+        }
+        for (name, image) in &self.mirroring.images {
+            let (header, is_mirrored) = (
+                &image.status.header,
+                spec.mirror() == Some(name) && !image.app.volumes.is_empty(),
+            );
+            let is_here = image.is_home || (header.primary == Some(known.me()) && !image.is_stale);
+            let concerns = |volume: &String| {
+                let may_be_listed = header.exists() && spec.stack() == Some(name);
+                is_mirrored
+                    || (is_here
+                        && (may_be_listed
+                            || image.app.volumes.contains_key(volume)
+                            || header.volumes.contains_key(volume)))
+            };
+            if !volumes_of(spec)
+                .filter(concerns)
+                .all(|volume| image.is_ready(&volume))
+            {
+                return Err(image.lack(known, name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Decides about all images, and stops the tasks that are in the way.
+    pub(in crate::peer::running) fn poll_mirrors(
+        &mut self,
+        known: &mut Knowledge,
+        out: &mut Outbox,
+    ) {
+        if !self.mirroring.find_images(known) && self.mirroring.awaited.is_empty() {
+            return;
+        }
+        let with_spec =
+            |task: &LocalTask| Some((task.report.id, self.specs.get(&task.report.id)?.clone()));
+        let live = Vec::from_iter(known.tasks.own.live().filter_map(with_spec));
+        let users = Vec::from_iter(
+            known
+                .tasks
+                .own
+                .live()
+                .filter(|task| is_with_runtime(task) && !self.has_ended(known, task))
+                .filter_map(with_spec),
+        );
+        let Mirroring { images, awaited } = &mut self.mirroring;
+        awaited.retain(|name| live.iter().any(|(_, spec)| spec.mirror() == Some(name)));
+        let usage = Usage {
+            awaited,
+            in_use: BTreeSet::from_iter(users.iter().flat_map(|(_, spec)| volumes_of(spec))),
+            frozen: self
+                .moves
+                .frozen()
+                .into_iter()
+                .chain(self.copying.frozen())
+                .collect(),
+            moving: self.moves.under_way(),
+        };
+        for (name, image) in images {
+            image.poll(known, out, name, &usage);
+        }
+        for (id, spec) in users {
+            if volumes_of(&spec).any(|volume| {
+                self.mirroring
+                    .images
+                    .values()
+                    .any(|image| image.evicts(&volume))
+            }) {
+                self.stop_task(known, out, id, "its mirrored volumes are mounted anew");
+            }
+        }
+    }
+}
