@@ -142,8 +142,8 @@ struct Shared {
     commanded: Arc<Mutex<BTreeSet<String>>>,
     /// The slots whose last snapshot needed too long a pause.
     long_pauses: Mutex<BTreeMap<String, snapshots::taking::LongPause>>,
-    /// The mirrors, by the names of the volumes in a snapshot.
-    mirrors: Mutex<BTreeMap<Vec<String>, snapshots::mirroring::Mirrors>>,
+    /// The shadows, by the names of the volumes in a snapshot.
+    shadows: Mutex<BTreeMap<Vec<String>, snapshots::shadowing::Shadows>>,
     /// The images of mirrored volumes, by their names.
     mirrored: Mutex<BTreeMap<String, Arc<mirrored::Mirror>>>,
     creating_key: tokio::sync::Mutex<()>,
@@ -195,7 +195,7 @@ impl Storage {
             images: settings.images,
             data: Default::default(),
             report: Default::default(),
-            mirrors: Mutex::default(),
+            shadows: Mutex::default(),
             stop: stop.clone(),
             copies: Mutex::default(),
             copied: Mutex::default(),
@@ -398,8 +398,8 @@ impl Shared {
         self.data_dir.join("paused")
     }
 
-    /// The folder with a mirror for each volume that has one.
-    fn mirrors_folder(&self) -> PathBuf {
+    /// The folder with a shadow for each volume that has one. Released versions have given it its name.
+    fn shadows_folder(&self) -> PathBuf {
         self.data_dir.join("mirrors")
     }
 

@@ -1,4 +1,4 @@
-//! The regular work that protects data: checks copies, fetches the images that a restore would need, and deletes mirrors.
+//! The regular work that protects data: checks copies, fetches the images that a restore would need, and deletes shadows.
 
 use std::{
     cmp::Reverse,
@@ -20,7 +20,7 @@ use super::{
     reservation::Reservation,
     snapshots::{
         checking::{self, Extent},
-        keeping, mirror, repairing,
+        keeping, repairing, shadow,
     },
 };
 
@@ -41,10 +41,10 @@ pub(super) async fn run(shared: &Shared) {
             sleep(PACE * 6).await;
         }
     };
-    let mirrors = async {
+    let shadows = async {
         loop {
             sleep(FIRST_CHECK_AFTER).await;
-            delete_mirrors(shared).await;
+            delete_shadows(shared).await;
             crate::backups::staging::remove_unused(shared).await;
             crate::snapshots::restoring::remove_abandoned(shared).await;
         }
@@ -58,7 +58,7 @@ pub(super) async fn run(shared: &Shared) {
             images.fetch(shared, &view).await;
         }
     };
-    tokio::join!(checks, mirrors, images);
+    tokio::join!(checks, shadows, images);
 }
 
 /// Checks the repositories with snapshots on which the cluster counts.
@@ -99,9 +99,9 @@ async fn check_copies(shared: &Shared) {
     }
 }
 
-/// Deletes the mirrors of volumes that get no regular snapshots here, and all mirrors if the disk is filling up.
-async fn delete_mirrors(shared: &Shared) {
-    for name in repository::entries(&shared.mirrors_folder()) {
+/// Deletes the shadows of volumes that get no regular snapshots here, and all shadows if the disk is filling up.
+async fn delete_shadows(shared: &Shared) {
+    for name in repository::entries(&shared.shadows_folder()) {
         let (view, data) = (shared.view.borrow().clone(), shared.data.borrow().clone());
         let is_copied = data.volumes.iter().any(|one| {
             one.node == view.this_node
@@ -120,14 +120,14 @@ async fn delete_mirrors(shared: &Shared) {
                         && one.node == shared.own_name()
                         && (one.copies_wanted > 0 || schedule_secret(&view).is_some())
                 });
-        if !(is_needed && mirror::has_room(&shared.data_dir, 0, 0))
+        if !(is_needed && shadow::has_room(&shared.data_dir, 0, 0))
             && let Ok(_alone) =
                 Reservation::of(shared, std::slice::from_ref(&name), Duration::ZERO).await
         {
-            locked(&shared.mirrors).retain(|names, _| !names.contains(&name));
-            let folder = shared.mirrors_folder().join(&name);
+            locked(&shared.shadows).retain(|names, _| !names.contains(&name));
+            let folder = shared.shadows_folder().join(&name);
             if let Err(error) = files::blocking(move || fs::remove_dir_all(folder)).await {
-                tracing::warn!(volume = %name, %error, "can't delete the mirror of a volume");
+                tracing::warn!(volume = %name, %error, "can't delete the shadow of a volume");
             }
         }
     }

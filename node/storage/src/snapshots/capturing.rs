@@ -1,6 +1,6 @@
 //! Makes a consistent snapshot of volumes to which tasks may be writing.
 //!
-//! If the file system has snapshots, restic reads one. If the volumes have mirrors, it reads those. Otherwise,
+//! If the file system has snapshots, restic reads one. If the volumes have shadows, it reads those. Otherwise,
 //! it first stores a draft while the tasks run. Then the tasks are paused while restic stores what has changed since.
 //! Several repositories get their snapshots at the same time, so the tasks are paused only once.
 
@@ -171,7 +171,7 @@ impl ReservedVolumes<'_> {
         }
         let still = match &frozen {
             Some(frozen) => Some(frozen.volumes.clone()),
-            None => self.mirrored(&before, care.pause_max).await?,
+            None => self.shadowed(&before, care.pause_max).await?,
         };
         let has_writers = still.is_none();
         let mut volumes = still.unwrap_or_else(|| self.volumes.clone());

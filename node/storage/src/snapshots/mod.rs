@@ -12,12 +12,12 @@ mod frozen;
 pub(super) mod keeping;
 pub(crate) mod keys;
 pub(super) mod meeting;
-pub(super) mod mirror;
-pub(super) mod mirroring;
 pub(super) mod origin;
 pub(super) mod pausing;
 mod raw_links;
 pub(super) mod repairing;
+pub(super) mod shadow;
+pub(super) mod shadowing;
 
 mod rest;
 pub(super) mod restic;

@@ -55,8 +55,8 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(super) volumes: Vec<(String, PathBuf)>,
     /// Set if other snapshots must be from the same moment.
     pub(crate) seat: Option<Seat>,
-    /// Whether short pauses are worth the space of a mirror.
-    pub(super) prefers_mirror: bool,
+    /// Whether short pauses are worth the space of a shadow.
+    pub(super) prefers_shadow: bool,
     /// Whether the engine did not answer, so that no task can be paused.
     pub(super) lacks_engine: bool,
     /// For how long tasks were paused so far.
@@ -80,7 +80,7 @@ impl<'a> ReservedVolumes<'a> {
             shared,
             volumes,
             seat: None,
-            prefers_mirror: false,
+            prefers_shadow: false,
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
             _reservation,

@@ -147,7 +147,7 @@ async fn reserve<'a>(
     }
     let mut subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
     let (service, _) = job.slot.rsplit_once('.').unwrap_or_default();
-    subject.prefers_mirror = shared
+    subject.prefers_shadow = shared
         .view
         .borrow()
         .services

@@ -251,7 +251,7 @@ fn many_files_need_one_pause_for_two_copies_and_no_change_is_missed() {
     let log = app.lab.agent_log(1);
     assert_eq!(
         log.lines()
-            .find(|line| line.contains("can't use the mirror") && line.contains("many_")),
+            .find(|line| line.contains("can't use the shadow") && line.contains("many_")),
         None
     );
     app.sh("c down -v");

@@ -1,7 +1,7 @@
 //! A second set of a volume's files on its own machine, which restic reads while the tasks run.
 //!
-//! restic spends about 50 µs on each file, even if it has not changed. With a mirror, the tasks are paused only for one
-//! `stat` of each file, and while rsync copies the changed ones. The mirror is then compared with what that walk has seen.
+//! restic spends about 50 µs on each file, even if it has not changed. With a shadow, the tasks are paused only for one
+//! `stat` of each file, and while rsync copies the changed ones. The shadow is then compared with what that walk has seen.
 
 use std::{
     ffi::OsStr,
@@ -31,7 +31,7 @@ use crate::{
 
 /// With fewer files and folders, restic is fast enough.
 pub(super) const ENTRIES_MIN: u64 = 20_000;
-/// A new mirror must leave a fifth of its disk free, or this many bytes.
+/// A new shadow must leave a fifth of its disk free, or this many bytes.
 const RESERVE_BYTES_MAX: u64 = 20 << 30;
 const RESERVE_INODES: u64 = 100_000;
 /// After a pass that copied for less than this time, the one in the pause will be short, too.
@@ -46,7 +46,7 @@ const LISTED: [&str; 4] = [
     "--force",
 ];
 
-/// Whether the disk with this folder has room for a new mirror of this size. With zeros: whether the mirrors may stay,
+/// Whether the disk with this folder has room for a new shadow of this size. With zeros: whether the shadows may stay,
 /// for which half of the reserve is enough.
 pub(crate) fn has_room(folder: &Path, bytes: u64, entries: u64) -> bool {
     nix::sys::statvfs::statvfs(folder).is_ok_and(|disk| {
@@ -68,16 +68,16 @@ pub(super) struct Expected {
     pause: Range<SystemTime>,
 }
 
-/// The mirror of one volume.
+/// The shadow of one volume.
 #[derive(Clone)]
-pub(crate) struct Mirror {
+pub(crate) struct Shadow {
     pub(super) source: PathBuf,
     pub(super) folder: PathBuf,
-    /// The mirror has all changes from before this. `None`: its contents must be compared, as after a power cut.
+    /// The shadow has all changes from before this. `None`: its contents must be compared, as after a power cut.
     checkpoint: Option<Arc<Checkpoint>>,
 }
 
-impl Mirror {
+impl Shadow {
     pub(super) const fn new(source: PathBuf, folder: PathBuf) -> Self {
         Self {
             source,
@@ -110,7 +110,7 @@ impl Mirror {
             .ok_or_else(|| io::Error::other("rsync can't copy some files"))
     }
 
-    /// Makes the mirror exact, while the tasks are paused. The earlier checkpoint stays, because only a checkpoint with a
+    /// Makes the shadow exact, while the tasks are paused. The earlier checkpoint stays, because only a checkpoint with a
     /// flush notices later writes through a memory map.
     pub(super) async fn finish(&self) -> io::Result<Expected> {
         let began = UNIX_EPOCH + wall_time::now();
@@ -123,7 +123,7 @@ impl Mirror {
         })
     }
 
-    /// Compares the mirror with what the volume had. A pause holds only the tasks still, so this leaves out the folders in
+    /// Compares the shadow with what the volume had. A pause holds only the tasks still, so this leaves out the folders in
     /// which another program has written during the pause. No other kind of pause could copy them exactly.
     pub(super) async fn verify(&self, expected: Expected) -> io::Result<()> {
         let (folder, mut digest) = (self.folder.clone(), Digest::new());
@@ -149,7 +149,7 @@ impl Mirror {
             })?;
             match digest.agrees_with(&expected.digest) {
                 true => Ok(()),
-                false => Err(io::Error::other("the mirror differs from the volume")),
+                false => Err(io::Error::other("the shadow differs from the volume")),
             }
         })
         .await
@@ -169,8 +169,8 @@ impl Mirror {
             };
             return self.rsync(&["--delete", compare], None).await;
         };
-        let (mirror, listed) = (self.clone(), changed.clone());
-        if files::blocking(move || Ok(mirror.has_hard_links(&listed))).await? {
+        let (shadow, listed) = (self.clone(), changed.clone());
+        if files::blocking(move || Ok(shadow.has_hard_links(&listed))).await? {
             // Only a run through all files finds the other names.
             self.rsync(&["--ignore-times"], Some(&changed)).await?;
             return self.rsync(&["--delete"], None).await;
@@ -194,7 +194,7 @@ impl Mirror {
         })
     }
 
-    /// Copies everything, or the listed paths. rsync follows no link in the volume or in the mirror.
+    /// Copies everything, or the listed paths. rsync follows no link in the volume or in the shadow.
     async fn rsync(&self, options: &[&str], list: Option<&[u8]>) -> io::Result<()> {
         if list.is_some_and(<[u8]>::is_empty) {
             return Ok(());

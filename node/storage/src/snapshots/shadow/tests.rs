@@ -1,8 +1,8 @@
-//! After any change, a mirror has what its volume has.
+//! After any change, a shadow has what its volume has.
 
 use std::{path::Path, process::Command, time::Duration};
 
-use super::Mirror;
+use super::Shadow;
 
 const FILL: &str = "mkdir -p a/b/c d/b/c; echo 1 >a/b/c/f; echo 2 >d/b/c/f; touch -r a/b/c/f d/b/c/f; echo 3 >top; \
                     echo 4 >a/linked; ln a/linked twin; ln -s b a/link";
@@ -36,7 +36,7 @@ fn sh(folder: &Path, script: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn can_mirror() -> bool {
+fn can_shadow() -> bool {
     Command::new("unshare")
         .args(["--mount", "rsync", "--version"])
         .output()
@@ -44,9 +44,9 @@ fn can_mirror() -> bool {
 }
 
 #[tokio::test]
-async fn a_mirror_gets_each_kind_of_change() {
-    if !can_mirror() {
-        return println!("skipped: mirrors need root and rsync");
+async fn a_shadow_gets_each_kind_of_change() {
+    if !can_shadow() {
+        return println!("skipped: shadows need root and rsync");
     }
     let folders = CHANGES.map(|_| [(); 2].map(|()| tempfile::tempdir().unwrap()));
     for [source, _] in &folders {
@@ -55,10 +55,10 @@ async fn a_mirror_gets_each_kind_of_change() {
     // Until then, all files count as changed.
     tokio::time::sleep(Duration::from_millis(3_100)).await;
     for (change, [source, copy]) in CHANGES.iter().zip(&folders) {
-        let mut mirror = Mirror::new(source.path().into(), copy.path().into());
-        mirror.catch_up().await.unwrap();
+        let mut shadow = Shadow::new(source.path().into(), copy.path().into());
+        shadow.catch_up().await.unwrap();
         sh(source.path(), change);
-        let digest = mirror
+        let digest = shadow
             .finish()
             .await
             .unwrap_or_else(|error| panic!("{change}: {error}"));
@@ -68,16 +68,16 @@ async fn a_mirror_gets_each_kind_of_change() {
             sh(source.path(), describe),
             "{change}"
         );
-        mirror.verify(digest.clone()).await.unwrap();
+        shadow.verify(digest.clone()).await.unwrap();
         sh(copy.path(), "rm twin");
-        mirror.verify(digest).await.unwrap_err();
+        shadow.verify(digest).await.unwrap_err();
     }
 }
 
 #[tokio::test]
 async fn a_write_of_another_program_during_the_pause_excuses_only_its_folder() {
-    if !can_mirror() {
-        return println!("skipped: mirrors need root and rsync");
+    if !can_shadow() {
+        return println!("skipped: shadows need root and rsync");
     }
     for change in [
         "echo 5 >>a/b/c/f",
@@ -87,14 +87,14 @@ async fn a_write_of_another_program_during_the_pause_excuses_only_its_folder() {
     ] {
         let [source, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         sh(source.path(), FILL);
-        let mut mirror = Mirror::new(source.path().into(), copy.path().into());
-        mirror.catch_up().await.unwrap();
+        let mut shadow = Shadow::new(source.path().into(), copy.path().into());
+        shadow.catch_up().await.unwrap();
         // The change comes after the first walk, and before the last copy.
-        let mut expected = mirror.finish().await.unwrap();
+        let mut expected = shadow.finish().await.unwrap();
         sh(source.path(), change);
-        expected.pause.end = mirror.finish().await.unwrap().pause.end;
-        mirror.verify(expected.clone()).await.expect(change);
+        expected.pause.end = shadow.finish().await.unwrap().pause.end;
+        shadow.verify(expected.clone()).await.expect(change);
         sh(copy.path(), "chmod 700 d/b/c/f");
-        mirror.verify(expected).await.expect_err(change);
+        shadow.verify(expected).await.expect_err(change);
     }
 }

@@ -1,4 +1,4 @@
-//! Decides whether a snapshot reads mirrors, and pauses the tasks for their last changes.
+//! Decides whether a snapshot reads shadows, and pauses the tasks for their last changes.
 
 use std::{
     io,
@@ -12,21 +12,21 @@ use shoal_scheduler::volume::CopyFailure;
 use tokio::time::timeout;
 
 use super::{
-    mirror::{self, Mirror},
     pausing::{ReservedVolumes, long_pause, restarted},
+    shadow::{self, Shadow},
 };
 use crate::{files::Fingerprint, locked};
 
-/// After a mirror has failed twice in a row, its volumes do without one for this long.
-const MIRROR_AGAIN_AFTER: Duration = Duration::from_secs(6 * 3_600);
+/// After a shadow has failed twice in a row, its volumes do without one for this long.
+const SHADOW_AGAIN_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
-/// Larger volumes get a mirror only if they have many files. It would save a second of each pause, and cost much space.
+/// Larger volumes get a shadow only if they have many files. It would save a second of each pause, and cost much space.
 const PREFERRED_BYTES_MAX: u64 = 10 << 30;
 
-/// The mirrors of the volumes in one snapshot.
+/// The shadows of the volumes in one snapshot.
 #[derive(Clone, Default)]
-pub(crate) struct Mirrors {
-    mirrors: Vec<Mirror>,
+pub(crate) struct Shadows {
+    shadows: Vec<Shadow>,
     /// Their size, if this run of the agent has used them.
     bytes: Option<u64>,
     failures: u32,
@@ -34,8 +34,8 @@ pub(crate) struct Mirrors {
 }
 
 impl ReservedVolumes<'_> {
-    /// Makes the mirrors of the volumes exact, and returns their folders. `None`: the volumes do without mirrors.
-    pub(super) async fn mirrored(
+    /// Makes the shadows of the volumes exact, and returns their folders. `None`: the volumes do without shadows.
+    pub(super) async fn shadowed(
         &self,
         now: &Fingerprint,
         limit: Duration,
@@ -44,25 +44,25 @@ impl ReservedVolumes<'_> {
             self.shared,
             Vec::from_iter(self.volumes.iter().map(|(name, _)| name.clone())),
         );
-        let folders = Vec::from_iter(names.iter().map(|name| shared.mirrors_folder().join(name)));
-        let mut known = locked(&shared.mirrors)
+        let folders = Vec::from_iter(names.iter().map(|name| shared.shadows_folder().join(name)));
+        let mut known = locked(&shared.shadows)
             .get(&names)
             .cloned()
             .unwrap_or_default();
         let is_resting = known.failures > 1
             && known
                 .failed_at
-                .is_some_and(|at| at.elapsed() < MIRROR_AGAIN_AFTER);
+                .is_some_and(|at| at.elapsed() < SHADOW_AGAIN_AFTER);
         let is_useful = match limit.is_zero() {
-            // If a last copy read the volumes in place of their mirrors, all files would look new to restic.
+            // If a last copy read the volumes in place of their shadows, all files would look new to restic.
             true => {
                 known.bytes.is_some()
                     && self.writers().await?.is_empty()
                     && crate::disks::defect_at(&shared.data_dir).is_none()
             }
             false => {
-                now.entries >= mirror::ENTRIES_MIN
-                    || (self.prefers_mirror && now.bytes <= PREFERRED_BYTES_MAX)
+                now.entries >= shadow::ENTRIES_MIN
+                    || (self.prefers_shadow && now.bytes <= PREFERRED_BYTES_MAX)
             }
         };
         if !is_useful || !now.is_on_one_device || is_resting {
@@ -80,48 +80,48 @@ impl ReservedVolumes<'_> {
                 0,
             );
         }
-        if !mirror::has_room(&shared.data_dir, missing.0, missing.1) {
+        if !shadow::has_room(&shared.data_dir, missing.0, missing.1) {
             return Ok(None);
         }
         let sources = self.volumes.iter().map(|(_, source)| source);
         if missing.1 > 0
             || !sources
                 .clone()
-                .eq(known.mirrors.iter().map(|one| &one.source))
+                .eq(known.shadows.iter().map(|one| &one.source))
         {
-            known.mirrors = sources
+            known.shadows = sources
                 .cloned()
                 .zip(folders.clone())
-                .map(|(source, folder)| Mirror::new(source, folder))
+                .map(|(source, folder)| Shadow::new(source, folder))
                 .collect();
         }
         let inodes = self.inodes();
-        let updated = self.update(&mut known.mirrors, limit).await;
-        // A restore that moves the files is no fault of the mirrors.
+        let updated = self.update(&mut known.shadows, limit).await;
+        // A restore that moves the files is no fault of the shadows.
         if updated.is_err()
             && (inodes.contains(&None)
                 || inodes != self.inodes()
                 || matches!(self.are_in_place().await, Ok(false)))
         {
-            locked(&shared.mirrors).remove(&names);
+            locked(&shared.shadows).remove(&names);
             return Err(restarted());
         }
         known = match &updated {
-            Ok(_) => Mirrors {
+            Ok(_) => Shadows {
                 bytes: Some(now.bytes),
                 failures: 0,
                 ..known
             },
             Err(error) => {
-                tracing::warn!(volumes = ?names, %error, "can't use the mirror of a volume: its tasks are paused for longer");
-                Mirrors {
+                tracing::warn!(volumes = ?names, %error, "can't use the shadow of a volume: its tasks are paused for longer");
+                Shadows {
                     failures: known.failures + 1,
                     failed_at: Some(Instant::now()),
-                    ..Mirrors::default()
+                    ..Shadows::default()
                 }
             }
         };
-        locked(&shared.mirrors).insert(names.clone(), known);
+        locked(&shared.shadows).insert(names.clone(), known);
         Ok(updated
             .ok()
             .transpose()?
@@ -136,25 +136,25 @@ impl ReservedVolumes<'_> {
             .collect()
     }
 
-    /// The outer error is a fault of the mirrors. The inner one would also happen without them.
+    /// The outer error is a fault of the shadows. The inner one would also happen without them.
     async fn update(
         &self,
-        mirrors: &mut [Mirror],
+        shadows: &mut [Shadow],
         limit: Duration,
     ) -> io::Result<Result<(), CopyFailure>> {
-        for mirror in mirrors.iter_mut() {
-            mirror.catch_up().await?;
+        for shadow in shadows.iter_mut() {
+            shadow.catch_up().await?;
         }
         let finishing =
-            async { timeout(limit, join_all(mirrors.iter().map(Mirror::finish))).await };
+            async { timeout(limit, join_all(shadows.iter().map(Shadow::finish))).await };
         let digests = match self.while_paused(finishing).await {
             Ok(Some(Ok(digests))) => digests,
             Ok(Some(Err(_))) => return Ok(Err(long_pause(limit))),
             Ok(None) => return Ok(Err(restarted())),
             Err(failure) => return Ok(Err(failure)),
         };
-        for (mirror, digest) in mirrors.iter().zip(digests) {
-            mirror.verify(digest?).await?;
+        for (shadow, digest) in shadows.iter().zip(digests) {
+            shadow.verify(digest?).await?;
         }
         Ok(Ok(()))
     }
