@@ -60,6 +60,8 @@ exemptions! {
     HomeGone = "home-gone",
     /// The old or the new writer has lost entries since the data came to the old one.
     HomeForgotten = "home-forgotten",
+    /// All replicas with the latest writes to a mirror are lost, or on workers. Only a person may go on without them.
+    NoReplica = "no-current-replica",
     /// On a LAN, some machines hear only a part of those that their neighbours hear.
     UnevenLan = "uneven-lan",
     /// A machine that hears at most half of its zone first doubts its own network card, and takes the address later.
@@ -84,6 +86,8 @@ pub(crate) struct Audit {
     pub(crate) drill: Option<Drill>,
     /// The views of the running agents, by machine.
     pub(crate) views: BTreeMap<usize, Arc<ClusterView>>,
+    /// The latest record that a primary has proposed for each mirror.
+    pub(crate) records: BTreeMap<String, shoal_scheduler::mirror::Record>,
     /// A bit for each exemption. Rules only read the world.
     pub(crate) used: AtomicU64,
 }

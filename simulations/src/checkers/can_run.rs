@@ -8,7 +8,8 @@ use shoal_scheduler::peer::Peer;
 use super::{
     Checker,
     demand::{
-        Shortage, electorate, has_diverged_data, has_unrelated_data, lacks_founder, shortages,
+        Shortage, electorate, has_diverged_data, has_unrelated_data, lacks_founder, lacks_replica,
+        shortages,
     },
 };
 use crate::{Machine, World, audit::Exemption, machine::Origin};
@@ -70,6 +71,7 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
             spec.needs_lease() && failed > 0 && failed * 2 >= voters.len(),
         )
         || audit.exempts(Exemption::DataStranded, is_stranded(world, short))
+        || audit.exempts(Exemption::NoReplica, lacks_replica(world, spec))
         || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
 }
 

@@ -16,7 +16,7 @@ use shoal_scheduler::{
 
 use super::{
     Checker, Happening,
-    demand::{has_diverged_data, has_unrelated_data, is_shunned, lacks_founder},
+    demand::{has_diverged_data, has_unrelated_data, is_shunned, lacks_founder, lacks_replica},
 };
 use crate::{Machine, World, audit::Exemption};
 
@@ -147,6 +147,21 @@ impl Once {
                 Exemption::SecretLost,
                 runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
             ) || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
+                || input
+                    .services
+                    .get(&slot.0)
+                    .filter(|_| runs == 0)
+                    .is_some_and(|spec| {
+                        audit.exempts(Exemption::NoReplica, lacks_replica(world, spec))
+                            || audit.exempts(
+                                Exemption::DataStranded,
+                                is_on_worker
+                                    && is_stranded
+                                    && spec
+                                        .stack()
+                                        .is_some_and(|image| audit.records.contains_key(image)),
+                            )
+                    })
                 || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
                 || audit.exempts(
                     Exemption::ServiceLost,
@@ -224,5 +239,23 @@ fn whereabouts(world: &World, slot: &(ServiceId, Slot)) -> String {
         .flat_map(Peer::moves)
         .filter(|one| (one.report.service, one.report.slot) == *slot)
         .map(|one| one.words);
-    Vec::from_iter(live.chain(BTreeSet::from_iter(moves))).join(", ")
+    let replicas = (1..).zip(&world.machines).flat_map(|(n, one)| {
+        one.disk.replicas.values().map(move |replica| {
+            format!(
+                "n{n} has a replica at {:?} for {}",
+                replica.header.stamp,
+                replica.header.current.len()
+            )
+        })
+    });
+    let warnings = world
+        .machines
+        .iter()
+        .flat_map(|one| &one.peer)
+        .flat_map(|peer| peer.data_overview().warnings());
+    Vec::from_iter(
+        live.chain(BTreeSet::from_iter(moves.chain(warnings)))
+            .chain(replicas),
+    )
+    .join(", ")
 }

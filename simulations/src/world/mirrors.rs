@@ -230,6 +230,10 @@ impl World {
         }
         if flushed.is_some() {
             primary.proposal = latest.clone();
+            let known = self.audit.records.entry(image.to_owned()).or_default();
+            if known.stamp < latest.stamp {
+                *known = latest.clone();
+            }
         }
         match self.now > primary.flushed_at + serving.patience {
             true => self.demote(index, image),
