@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(PlantedBug, u64); 22] = [
+const SEEDS: [(PlantedBug, u64); 23] = [
     (PlantedBug::IncarnationNotPersisted, 0),
     (PlantedBug::DotsReused, 2),
     (PlantedBug::TombstoneDroppedEarly, 16),
@@ -33,6 +33,7 @@ const SEEDS: [(PlantedBug, u64); 22] = [
     (PlantedBug::VotersAskedDirectlyOnly, 20),
     (PlantedBug::SpareVotesAlone, 9),
     (PlantedBug::WaitingTaskUnnoticed, 0),
+    (PlantedBug::StaleReplicaTakesOver, 6),
 ];
 /// The number of seeds that are tried for each bug.
 const TRIED: u64 = 10;
@@ -51,7 +52,9 @@ fn every_known_bug_is_found_by_its_rule() {
         let lies: Lies = lies.parse().unwrap();
         // Some machines behind NATs never hear each other. This bug shows there, even if nothing else happens.
         // The drills before the first act find some other bugs.
+        let drawn = Feature::drawn(&Case::of(first));
         let (acts, features) = match known.bug {
+            PlantedBug::StaleReplicaTakesOver => ("whole", &drawn[..]),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
             PlantedBug::WaitCountsAlone => (
                 "",

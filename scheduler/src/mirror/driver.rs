@@ -29,7 +29,7 @@ pub struct ImageStatus {
     pub refusals: Vec<(NodeId, String)>,
     /// What has failed, for users.
     pub trouble: Option<String>,
-    /// Whether this machine's disk has failed to read or write the image a short while ago.
+    /// Whether this machine's disk has just failed, or it keeps failing to mount the volumes.
     pub is_broken: bool,
     /// The paths of replicas that were set aside.
     pub set_aside: Vec<String>,
@@ -69,6 +69,8 @@ pub struct Serving {
     pub replicas: BTreeSet<NodeId>,
     /// The wanted volumes. `None`: leave all as they are.
     pub volumes: Option<BTreeMap<String, MirroredVolume>>,
+    /// The listed volumes of slots that a user has restored since.
+    pub restored: BTreeSet<String>,
     /// The volumes that tasks use now. They must stay as they are.
     pub in_use: BTreeSet<String>,
     /// If a flush waits for this long, the tasks have lost their leases. It must fail then, or they could not end.

@@ -159,6 +159,8 @@ impl Situation {
         }
         // Data would not stay long on a machine that is sick every few minutes.
         let enough = match self.standby {
+            // But the app is down, and a takeover loses nothing.
+            _ if self.replicas.is_some() && !self.is_readable() => Persistence::Lasting,
             Standby::Unsteady => Persistence::Chronic,
             _ => Persistence::Lasting,
         };

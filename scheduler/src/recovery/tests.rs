@@ -124,6 +124,14 @@ fn mirrored_data_leaves_only_for_a_current_replica() {
             !matches!(one.step(), Step::Restore | Step::LastCopy),
             "{one:?}"
         );
+        if let Home::Sick {
+            persistence: Persistence::Lasting,
+            is_readable: false,
+            ..
+        } = one.home
+        {
+            assert_ne!(one.step(), Step::AwaitHealth, "the app is down: {one:?}");
+        }
         if one.step() == Step::TakeOver {
             assert!(
                 is_one_up && one.has_majority && one.home != Home::Healthy,

@@ -135,16 +135,23 @@ impl Situation {
 
     fn without_replica(&self, recover: &str) -> String {
         let absent = self.replicas.iter().flat_map(|all| &all.absent);
-        let names =
-            Vec::from_iter(absent.chain([&self.home_name]).map(String::as_str)).join(" or ");
+        let names = Vec::from_iter(
+            absent
+                .chain(Some(&self.home_name).filter(|_| self.home != Home::Removed))
+                .map(String::as_str),
+        )
+        .join(" or ");
+        let advice = if names.is_empty() {
+            names
+        } else {
+            format!(". Bring {names} back: that loses nothing")
+        };
         let last_resort = match self.copy {
             _ if self.is_readable() => String::new(),
-            Some(_) => format!(". To go back to {} instead: {recover}", self.copy_text()),
-            None => ". Or restore a backup".to_owned(),
+            Some(_) => format!(". To go back to {}: {recover}", self.copy_text()),
+            None => ". Otherwise, restore a backup".to_owned(),
         };
-        format!(
-            "no other machine that is up has all writes. Bring {names} back: that loses nothing{last_resort}"
-        )
+        format!("no other machine that is up has all writes{advice}{last_resort}")
     }
 
     fn copy_text(&self) -> String {

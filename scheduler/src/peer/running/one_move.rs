@@ -184,7 +184,8 @@ impl Move {
             (_, Some(why)) => Some(Err(CopyFailure::lasting(format!(
                 "{to} takes no replica: {why}"
             )))),
-            (Step::Copying(_), _) => is_current.then_some(Ok(())),
+            // Only a primary has seen the other replica. That may be on an old image of its disk.
+            (Step::Copying(_), _) => (is_current && own.is_primary).then_some(Ok(())),
             _ if !is_current => Some(Err(CopyFailure::interruption(format!(
                 "the replica on {to} has fallen behind"
             )))),

@@ -42,7 +42,12 @@ pub(super) fn state_of(known: &Knowledge, group: &Group) -> Option<MirrorState> 
         )),
         _ => None,
     };
-    let own = (!report.trouble.is_empty()).then(|| format!("on {home}, {}", report.trouble));
+    let own = (!report.trouble.is_empty()).then(|| {
+        match report.trouble.starts_with(&format!("{home} ")) {
+            true => report.trouble.clone(),
+            false => format!("on {home}, {}", report.trouble),
+        }
+    });
     let trouble = lack
         .into_iter()
         .chain(own)

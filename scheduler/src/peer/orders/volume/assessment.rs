@@ -193,13 +193,14 @@ impl Assessment {
 fn with_replicas(known: &Knowledge, group: &Group, mut home: Home) -> (Home, Option<Replicas>) {
     let desired = &known.desired;
     let is_wanted = group.wanted_image(desired).is_some();
+    let is_demoted = |node: &NodeId| desired.registry.trust().is_demoted(node);
+
     if home == Home::Healthy && !is_wanted {
         return (home, None);
     }
-    let is_demoted = |node: &NodeId| desired.registry.trust().is_demoted(node);
     if home == Home::Healthy && is_demoted(&group.from) {
         home = Home::Sick {
-            why: "no mirror can be, because it is a worker".to_owned(),
+            why: "the mirror has stopped, because workers have no replicas".to_owned(),
             persistence: Persistence::Chronic,
             is_readable: true,
             failure: None,
@@ -220,7 +221,13 @@ fn with_replicas(known: &Knowledge, group: &Group, mut home: Home) -> (Home, Opt
             .map(|node| desired.name_for_people(node))
             .collect(),
     };
-    (home, (is_wanted || replicas.is_one_up).then_some(replicas))
+    let mut witnesses = desired
+        .catalog
+        .roster()
+        .keys()
+        .filter(|node| **node == group.from || (is_up(known, node) && !is_demoted(node)));
+    let is_mirrored = is_wanted || witnesses.any(|node| group.replica_on(known, node).is_some());
+    (home, is_mirrored.then_some(replicas))
 }
 
 /// The last copies that the home reports, and then those in the registry.

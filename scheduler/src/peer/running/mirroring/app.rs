@@ -31,6 +31,8 @@ pub(super) struct App {
     pub(super) home: Option<NodeId>,
     pub(super) copied: Option<(SlotKey, Group, Copies)>,
     pub(super) volumes: BTreeMap<String, MirroredVolume>,
+    /// The [generation](MirroredVolume::generation) of each volume of the stack that has a home.
+    generations: BTreeMap<String, u64>,
 }
 
 impl App {
@@ -51,12 +53,11 @@ impl App {
                 .ok()
                 .filter(|node| catalog.member(node).is_some())
         };
+        // The home reports about a group under the name of the slot that stands for it in this list.
         let copied = lead.and_then(|(slot, _)| {
-            Some((
-                slot,
-                Group::of(desired, &slot).ok()?,
-                catalog.services().get(&slot.0)?.spec.copies()?,
-            ))
+            copies::copied_groups(desired)
+                .into_iter()
+                .find(|(_, group, _)| group.slots.contains(&slot))
         });
         let home = lead.and_then(|(_, home)| member(home));
 
@@ -79,6 +80,7 @@ impl App {
                     .clone()
                     .any(|(_, spec)| spec.name == one.volume.service)
         });
+        let generations = generations(of_stack.clone().filter_map(|(slot, _)| catalog.home(&slot)));
         let wanted = |saved: SavedVolume| {
             let name = saved.volume.name.clone();
             let homes = of_stack
@@ -86,12 +88,7 @@ impl App {
                 .filter_map(|(slot, _)| catalog.home(&slot))
                 .filter(|one| names_of(SLOT, one).any(|other| other == name));
             let volume = MirroredVolume {
-                generation: homes
-                    .clone()
-                    .filter_map(|one| one.restore.as_ref())
-                    .map(|one| one.first_generation)
-                    .max()
-                    .unwrap_or(0),
+                generation: generations.get(&name).copied().unwrap_or(0),
                 has_home: saved.is_former || homes.clone().any(|one| member(one).is_some()),
                 folder: of_stack
                     .clone()
@@ -108,6 +105,7 @@ impl App {
             home,
             copied,
             volumes,
+            generations,
         }
     }
 
@@ -123,11 +121,26 @@ impl App {
     pub(super) fn listed_in(&self, record: &Record) -> BTreeSet<String> {
         record
             .volumes
-            .keys()
-            .filter(|name| !self.volumes.contains_key(*name) || self.is_in(record, name))
-            .cloned()
+            .iter()
+            .filter(|(name, listed)| Some(*listed) >= self.generations.get(*name))
+            .map(|(name, _)| name.clone())
             .collect()
     }
+}
+
+fn generations<'a>(homes: impl Iterator<Item = &'a VolumeHome>) -> BTreeMap<String, u64> {
+    let mut all = BTreeMap::new();
+    for home in homes {
+        for name in names_of(SLOT, home) {
+            let generation = all.entry(name).or_default();
+            *generation = home
+                .restore
+                .as_ref()
+                .map_or(0, |one| one.first_generation)
+                .max(*generation);
+        }
+    }
+    all
 }
 
 /// The home that says where the image belongs. Data that is in the image comes first.

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use shoal_membership::NodeId;
+
 use super::{Usage, app::App, claiming::Claiming, replicas};
 use crate::{
     lease::{Voters, length},
@@ -14,7 +16,7 @@ use crate::{
         orders::volume::{assessment::Assessment, copies},
         outbox::write_requests::{Takeover, WriteRequest},
     },
-    recovery::{Home, Step},
+    recovery::{Home, Obstacle, Step},
     task::ServiceId,
 };
 
@@ -42,6 +44,8 @@ pub(super) struct Image {
     pub(super) is_waiting: bool,
     takeover_due_since: Option<Duration>,
     is_taking_over: bool,
+    /// Whether it can't run the tasks, but lets a stale node catch up that can.
+    is_donor: bool,
     writes_at: Duration,
 }
 
@@ -79,7 +83,8 @@ impl Image {
         let is_caretaker =
             self.app.home.is_none() && self.status.header.primary == me && self.is_current(known);
         let has_work = self.status.header.exists() || !self.app.volumes.is_empty();
-        let is_wanted = has_work && (self.is_home || is_caretaker || self.is_taking_over);
+        let is_wanted =
+            has_work && (self.is_home || is_caretaker || self.is_donor || self.is_taking_over);
         let must_yield = known.life.is_leaving()
             || known.desired.is_demoted()
             || self
@@ -110,7 +115,10 @@ impl Image {
                 known,
                 name,
                 usage,
-                leads && (self.is_home || self.app.volumes.is_empty()) && !self.is_taking_over,
+                leads
+                    && (self.is_home || self.app.volumes.is_empty())
+                    && !self.is_taking_over
+                    && !self.is_donor,
             )
         }));
     }
@@ -140,7 +148,7 @@ impl Image {
             .as_ref()
             .filter(|(_, group, _)| group.from != known.me() && self.is_current(known))
         else {
-            self.is_taking_over = false;
+            (self.is_taking_over, self.is_donor) = (false, false);
             return;
         };
         let Assessment {
@@ -149,6 +157,21 @@ impl Image {
             ..
         } = Assessment::of(known, copied);
         self.is_waiting = situation.home != Home::Healthy;
+        let (slot, group, _) = copied;
+        let is_worker = known.desired.registry.trust().is_demoted(&group.from);
+        let could_run = |node: &NodeId| {
+            known.nodes.presence.is_alive(node)
+                && known.sickness_of(node).is_none()
+                && !group.is_current_on(known, node)
+        };
+        self.is_donor = situation.step() == Step::Blocked(Obstacle::NoStandby)
+            && (is_worker || !situation.is_readable())
+            && group
+                .targets(&known.desired, &known.placing, slot)
+                .0
+                .iter()
+                .chain((!is_worker).then_some(&group.from))
+                .any(could_run);
         self.takeover_due_since = since
             .or(Some(now))
             .filter(|_| situation.step() == Step::TakeOver);
@@ -174,7 +197,7 @@ impl Image {
             return Some(Duty::Abort);
         }
         self.claiming.store(known, out, name, proposal);
-        if self.is_home || self.is_taking_over {
+        if self.is_home || self.is_taking_over || self.is_donor {
             self.want_leases(known, name);
         }
         let is_stored = self.claiming.stored.stamp == self.status.header.stamp;
@@ -196,7 +219,7 @@ impl Image {
         leads: bool,
     ) -> Option<Duty> {
         let (latest, header) = (&self.claiming.latest.record, &self.status.header);
-        let is_over = self.app.volumes.is_empty() && latest.volumes.is_empty();
+        let is_over = self.app.volumes.is_empty() && self.app.listed_in(latest).is_empty();
         let is_spare =
             !leads && latest.current.len() >= REPLICAS && !latest.current.contains(&known.me());
         let must_empty = leads && self.is_current(known) && !header.volumes.is_empty();
@@ -229,9 +252,11 @@ impl Image {
     }
 
     fn removal(&self) -> Duty {
+        let latest = &self.claiming.latest.record;
         Duty::Remove {
             header: self.status.header.stamp,
-            is_abandoned: self.claiming.latest.record.abandons(&self.status.header),
+            is_abandoned: latest.abandons(&self.status.header)
+                || self.app.listed_in(latest).len() < latest.volumes.len(),
         }
     }
 
@@ -276,6 +301,14 @@ impl Image {
             ),
             volumes: (may_change && is_sure).then(|| self.app.volumes.clone()),
             in_use: usage.in_use.clone(),
+            restored: &self
+                .status
+                .header
+                .volumes
+                .keys()
+                .cloned()
+                .collect::<BTreeSet<_>>()
+                - &self.app.listed_in(&self.status.header),
             patience: known
                 .leased
                 .voters
@@ -324,7 +357,7 @@ impl Image {
     pub(super) fn report(&self, known: &Knowledge) -> Option<ImageReport> {
         let status = &self.status;
         (*status != ImageStatus::default()).then(|| ImageReport {
-            volumes: self.app.listed_in(&status.header),
+            volumes: &self.app.listed_in(&status.header) & &self.app.listed_in(self.record()),
             is_current: self.is_current(known) && !status.is_broken,
             is_primary: status.proposal.is_some(),
             current: status

@@ -47,7 +47,18 @@ struct Usage<'a> {
 
 impl Mirroring {
     pub(crate) fn note(&mut self, image: String, status: ImageStatus) {
-        self.images.entry(image).or_default().status = status;
+        let known = &mut self.images.entry(image.clone()).or_default().status;
+        match [&*known, &status].map(|one| one.proposal.as_ref().map(|record| record.current.len()))
+        {
+            [Some(_), None] => {
+                tracing::info!(app = %image, "this node no longer has the mirror mounted")
+            }
+            [before, Some(disks)] if before != Some(disks) => {
+                tracing::info!(app = %image, disks, "this node writes to the mirror")
+            }
+            _ => {}
+        }
+        *known = status;
     }
 
     pub(crate) fn duties(&self) -> impl Iterator<Item = (&String, &Duty)> {
@@ -87,7 +98,10 @@ impl Mirroring {
         let mut all = Vec::new();
         for image in self.images.values().filter(|image| image.is_home) {
             let words = match image.status.is_broken {
-                true => "the disk with its replica has failed",
+                true => &format!(
+                    "its replica can't be used: {}",
+                    image.status.trouble.as_deref().unwrap_or_default()
+                ),
                 false if image.is_stale => "its replica lacks the latest writes",
                 false => continue,
             };

@@ -61,14 +61,16 @@ impl Image {
         }
     }
 
-    fn lack(&self, known: &Knowledge, name: &str) -> Missing {
+    fn lack(&self, known: &Knowledge, name: &str, service: &str) -> Missing {
         let elsewhere = self.app.home.filter(|home| *home != known.me());
         let why = match (&self.status.trouble, elsewhere) {
             (_, Some(home)) => format!(
-                "it is on {}. To move this task's data there: shoal volume move",
+                "it is on {0}. To move this task's data there: shoal volume move {service} 1 {0}",
                 known.desired.name_for_people(&home)
             ),
-            _ if known.desired.is_demoted() => "only managers have replicas".to_owned(),
+            _ if known.desired.is_demoted() => {
+                "only managers have replicas. See shoal node promote".to_owned()
+            }
             _ if self.is_stale => "this machine's replica lacks the latest writes".to_owned(),
             (Some(trouble), _) => trouble.clone(),
             _ if self.claiming.stored.exists() => {
@@ -140,7 +142,7 @@ impl Running {
                 .filter(concerns)
                 .all(|volume| image.is_ready(&volume))
             {
-                return Err(image.lack(known, name));
+                return Err(image.lack(known, name, &spec.name));
             }
         }
         Ok(())

@@ -1,0 +1,118 @@
+//! Mirrored volumes go on with all writes, or wait.
+
+use super::*;
+
+fn mirrored(is_on: bool, version: u32) -> Value {
+    let mut spec = spec(DB, &[("mirror", &is_on.to_string()), ("every", "1h")]);
+    spec["Labels"]["com.docker.stack.namespace"] = json!("shop");
+    spec["TaskTemplate"]["ForceUpdate"] = json!(version);
+    spec
+}
+
+/// The new task writes when it starts.
+fn deploy(world: &mut World, machine: usize, spec: &Value) {
+    let order = update(world, machine, spec);
+    ordered(world, machine, order);
+    pass(world, SECOND * 30);
+}
+
+/// The first machine is the home. Its last write is in no copy.
+fn with_mirror(machines: usize, seed: u64) -> World {
+    let mut world = with(&[DB], &[("every", "1h")], machines, seed);
+    for version in 0..2 {
+        deploy(&mut world, 0, &mirrored(true, version));
+    }
+    assert_eq!(
+        (places(&world), view(&mut world, 1).warnings.clone()),
+        (vec![0], Vec::new())
+    );
+    world
+}
+
+#[test]
+fn a_replica_takes_over_with_all_writes_after_each_power_cut() {
+    for machines in [3, 5] {
+        let mut world = with_mirror(machines, 1);
+        for _ in 0..3 {
+            let home = places(&world)[0];
+            let before = writes(&world, home);
+            world.cut_power(home);
+            assert!(until(&mut world, SECOND * 15, |world| !places(world).is_empty()));
+            assert!(writes(&world, places(&world)[0]).starts_with(&before));
+            world.boot(home);
+            pass(&mut world, SECOND * 30);
+        }
+        assert_eq!(view(&mut world, 1).warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn a_restart_of_an_agent_restarts_no_task() {
+    let mut world = with_mirror(3, 2);
+    let tasks = world.running_tasks(DB);
+    for machine in 0..3 {
+        world.kill_agent(machine);
+        pass(&mut world, SECOND);
+        world.boot(machine);
+        pass(&mut world, SECOND * 20);
+    }
+    assert_eq!(world.running_tasks(DB), tasks);
+}
+
+#[test]
+fn without_a_current_replica_the_app_waits_even_if_the_mirror_is_turned_off() {
+    let mut world = with_mirror(3, 3);
+    world.runtime.copy = SECOND * 3_600..=SECOND * 3_600;
+    for machine in [1, 2] {
+        world.cut_power(machine);
+        world.boot(machine);
+        pass(&mut world, SECOND * 30);
+    }
+    assert_warns(&mut world, 1, "writes are on one disk only");
+    deploy(&mut world, 0, &mirrored(true, 2));
+    let before = writes(&world, 0);
+    world.cut_power(0);
+    world.runtime.copy = SECOND..=SECOND;
+    for is_on in [true, false] {
+        deploy(&mut world, 1, &mirrored(is_on, 3));
+        pass(&mut world, SECOND * 400);
+        assert_eq!(
+            (places(&world), copies(&mut world, 1).restore),
+            (Vec::new(), None)
+        );
+        assert_warns(&mut world, 1, "Bring n1 back");
+    }
+    world.boot(0);
+    pass(&mut world, SECOND * 60);
+    assert_eq!(places(&world), [0]);
+    assert!(writes(&world, 0).starts_with(&before));
+}
+
+#[test]
+fn an_old_image_of_a_whole_disk_does_not_take_over() {
+    let mut world = with_mirror(3, 4);
+    world.back_up();
+    deploy(&mut world, 0, &mirrored(true, 2));
+    let before = writes(&world, 0);
+    assert!(world.set_back(0, 0));
+    world.boot(0);
+    let new = restored(&mut world, SECOND * 90);
+    assert!(writes(&world, new).starts_with(&before));
+}
+
+#[test]
+fn two_machines_are_refused() {
+    let mut world = World::cluster(2, Profile::Lan, 5);
+    let order = Order::CreateService {
+        spec_json: mirrored(true, 0).to_string(),
+    };
+    let refusal = world.machines[0]
+        .peer
+        .as_mut()
+        .unwrap()
+        .dry_run(vec![order])
+        .unwrap_err()
+        .1
+        .to_string();
+    assert!(refusal.contains("needs 3 managers"), "{refusal}");
+}
