@@ -46,17 +46,21 @@ impl Watcher {
             return Ok(());
         }
         let docker = self.shared.engine.up().await;
-        let options = None::<InspectContainerOptions>;
-        let found = docker.inspect_container(container, options).await;
-        let pid = found.ok().and_then(|found| found.state?.pid);
-        let pid = pid.and_then(|pid| i32::try_from(pid).ok());
         let target = Target::Group(container.to_owned());
-        match pid {
-            // It has already ended.
-            Some(0) => Ok(()),
-            Some(pid) if target.reaches(Pid::from_raw(pid)) => Ok(()),
-            _ => Err(NoContainer::Refused(OUT_OF_REACH.to_owned())),
+        // The engine names the process of a container for a moment after its end.
+        for wait in [0, 50, 200, 750] {
+            tokio::time::sleep(std::time::Duration::from_millis(wait)).await;
+            let found = docker
+                .inspect_container(container, None::<InspectContainerOptions>)
+                .await;
+            let pid = found
+                .ok()
+                .and_then(|found| i32::try_from(found.state?.pid?).ok());
+            if pid.is_some_and(|pid| pid == 0 || target.reaches(Pid::from_raw(pid))) {
+                return Ok(());
+            }
         }
+        Err(NoContainer::Refused(OUT_OF_REACH.to_owned()))
     }
 }
 
