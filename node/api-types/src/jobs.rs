@@ -123,7 +123,11 @@ pub enum DataJob {
     CheckMirror {
         volumes: Vec<(String, Option<String>)>,
     },
-    /// Answer: whether the node has yet to copy one of these volumes out of an image.
+    /// Check that the node has room to copy such volumes out of their mirror. The answer is empty.
+    CheckLeavingMirror {
+        volumes: Vec<(String, Option<String>)>,
+    },
+    /// Answer: whether the node's replica of an image still has one of these volumes.
     IsLeavingMirror { image: String, volumes: Vec<String> },
     /// Make snapshots of all data of the services with these names, from one moment. Answer: a list of `MadeSnapshot`.
     CreateSnapshots {

@@ -87,6 +87,9 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
             "most voters of this zone can't be reached. If only its uplink is down, the zone goes on by itself: wait for it. Otherwise start its machines. Only if they are lost for good, remove them with shoal node rm --force",
         ));
     }
+    if lacks_voters && all.iter().any(|one| one.mirror.is_some()) {
+        session.out.note("warning: the missing machines may have later writes than this one. Starting one of them loses least")?;
+    }
     if (lacks_voters || all.iter().any(|one| one.may_still_run)) && !args.force {
         return Err(CliError::failed(format!(
             "machines are missing. If they run, but can't be reached from here, {name} would run twice. If you are sure that they are off, add --force"

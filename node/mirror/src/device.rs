@@ -93,7 +93,7 @@ impl Filesystem for Device {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let mut data = vec![0; self.0.size().saturating_sub(offset).min(size.into()) as usize];
+        let mut data = vec![0; crate::index(self.0.size().saturating_sub(offset).min(size.into()))];
         match self.0.read(offset, &mut data) {
             Ok(()) => reply.data(&data),
             Err(_) => reply.error(Errno::EIO),

@@ -31,6 +31,9 @@ pub enum Error {
     /// The image is nearly full, and a replica has no room for a larger one.
     #[error("a machine with a replica lacks {} MiB of room", .0 >> 20)]
     NoRoomElsewhere(u64),
+    /// ext4 has found damage.
+    #[error("the file system in the image has become read-only")]
+    ReadOnly,
     /// A later term has begun.
     #[error("another machine has taken over")]
     Superseded,

@@ -11,12 +11,16 @@ use rustix::mount::{UnmountFlags, unmount};
 
 use crate::{
     Error, Place,
+    device::Disk,
     image::{self, Image, REGION},
 };
 
 const SIZE_MIN: u64 = 2 << 30;
 /// An image grows when this share of its blocks or inodes is used.
 const FULL_PERCENT: u64 = 70;
+/// `s_state` in the superblock, and its flag `EXT4_ERROR_FS`.
+const STATE_OFFSET: u64 = 1_024 + 0x3a;
+const HAS_ERRORS: u8 = 2;
 
 /// The size of a new image for data of so many bytes.
 #[must_use]
@@ -85,10 +89,16 @@ pub(crate) struct Mount {
 }
 
 impl Mount {
-    pub(crate) fn new(place: &Place) -> Result<Self, Error> {
+    pub(crate) fn new(place: &Place, disk: &dyn Disk) -> Result<Self, Error> {
         let (point, file) = (place.mount_point(), device_file(place));
         fs::create_dir_all(&point)?;
         refresh_size(&file)?;
+        let mut state = [0];
+        disk.read(STATE_OFFSET, &mut state)?;
+        if state[0] & HAS_ERRORS != 0 {
+            // It also fails when it has repaired something. The kernel decides whether the result can be mounted.
+            let _ = run("e2fsck", &["-p"], &[&file]);
+        }
         run(
             "mount",
             &[
@@ -109,7 +119,13 @@ impl Mount {
         })
     }
 
+    /// Fails if ext4 has given up after an error.
     pub(crate) fn flush(&self) -> Result<(), Error> {
+        if rustix::fs::statvfs(&self.point)
+            .is_ok_and(|usage| usage.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY))
+        {
+            return Err(Error::ReadOnly);
+        }
         run("sync", &["-f"], &[&self.point]).map(drop)
     }
 

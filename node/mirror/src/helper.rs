@@ -175,7 +175,7 @@ impl Helper {
                     .is_none_or(|(at, _)| at.elapsed() > AGAIN_AFTER)
             {
                 let result = match &mount {
-                    None => Mount::new(&self.place)
+                    None => Mount::new(&self.place, primary)
                         .map(|new| mount = Some(new))
                         .map_err(|error| format!("the image can't be mounted: {error}")),
                     Some(mount) => grow(primary, mount, service.size).map_err(|error| {
@@ -185,12 +185,8 @@ impl Helper {
                 failure = result.err().map(|words| (Instant::now(), words));
             }
             locked(&self.status).is_mounted = mount.is_some();
-            let unflushed = mount
-                .as_ref()
-                .and_then(|mount| mount.flush().err())
-                .map(|error| error.to_string());
-            locked(&self.status).image.trouble =
-                unflushed.or(failure.clone().map(|(_, words)| words));
+            locked(&self.status).image.trouble = failure.clone().map(|(_, words)| words);
+            mount.iter().try_for_each(Mount::flush)?;
             thread::park_timeout(FLUSH_EVERY);
         }
         locked(&self.status).is_mounted = false;

@@ -10,13 +10,14 @@ use std::{
 
 use rustix::fs::{Advice, FallocateFlags, SeekFrom};
 
-use crate::{Error, header, needs};
+use crate::{Error, header, index, needs};
 
 pub(crate) const FILE: &str = "image";
 /// The beginning of the names of folders with replicas that were set aside.
 pub(crate) const SET_ASIDE: &str = "set-aside-";
 /// Replicas are compared in pieces of this many bytes, one region at a time.
-pub(crate) const PIECE: u64 = 64 << 10;
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
+pub(crate) const PIECE: u64 = PIECE_BYTES as u64;
 pub(crate) const REGION: u64 = 64 * PIECE;
 pub(crate) const DIGEST_BYTES: usize = 16;
 /// A file is flushed after this many bytes. So it takes little memory, and no flush takes long.
@@ -118,11 +119,11 @@ impl Image {
 
     /// The digests of the pieces in a region. That of zeros is zero, so holes need not be read.
     pub(crate) fn digests(&self, region: u64) -> io::Result<Vec<u8>> {
-        static ZEROS: [u8; PIECE as usize] = [0; PIECE as usize];
+        static ZEROS: [u8; PIECE_BYTES] = [0; PIECE_BYTES];
         let end = region.saturating_add(REGION).min(self.size());
         let (mut all, mut piece, mut offset) = (
-            vec![0; (end.saturating_sub(region) / PIECE) as usize * DIGEST_BYTES],
-            vec![0; PIECE as usize],
+            vec![0; index(end.saturating_sub(region) / PIECE) * DIGEST_BYTES],
+            vec![0; PIECE_BYTES],
             region,
         );
         while offset < end {
@@ -132,7 +133,7 @@ impl Image {
             };
             let Some(digest) = all
                 .chunks_mut(DIGEST_BYTES)
-                .nth(((offset - region) / PIECE) as usize)
+                .nth(index((offset - region) / PIECE))
             else {
                 break;
             };

@@ -35,3 +35,8 @@ pub use helper::run;
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+/// A small count as an index.
+fn index(count: u64) -> usize {
+    count.try_into().unwrap_or(usize::MAX)
+}

@@ -156,8 +156,11 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
         DataJob::IsLeavingMirror { image, volumes } => json!(
             shared
                 .mirror(&image)
-                .map_or(Ok(false), |mirror| mirror.serves_any(&volumes))?
+                .map_or(Ok(false), |mirror| mirror.has_any(&volumes))?
         ),
+        DataJob::CheckLeavingMirror { volumes } => {
+            json!(crate::mirrored::fitness::check_leaving(shared, volumes).await?)
+        }
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

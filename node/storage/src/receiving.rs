@@ -152,7 +152,7 @@ impl Receiver<'_> {
         if files::is_empty(&existing.data).map_err(|error| shared.file_failure(name, &error))? {
             return Ok(None);
         }
-        if existing.is_mirrored() && !existing.has_mirror_mounted() {
+        if crate::mirrored::volumes::has_only_outdated_files(&existing).await {
             return Ok(Some(existing));
         }
         let is_copy = CopyMark::of(&existing.data).is_some_and(|mark| {

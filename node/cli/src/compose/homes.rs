@@ -135,15 +135,15 @@ impl Folders<'_> {
                     .flat_map(|spec| volumes(spec))
                     .any(|name| name == home.name)
         });
-        // New volumes join the project's data, wherever that is now. A new folder may have files on this machine.
+        // New volumes join the project's data, wherever that is now. A new folder may have files on this machine, but
+        // a mirror is mounted on one machine only.
         let has_folder = members
             .iter()
             .flat_map(|spec| &spec.container().mounts)
             .any(|mount| mount.target.starts_with(Folder::ANCHORS));
-        let joined = self
-            .deployed
-            .iter()
-            .filter(|one| !has_folder && one.spec.stays_together());
+        let joined = self.deployed.iter().filter(|one| {
+            one.spec.mirror().is_some() || (!has_folder && one.spec.stays_together())
+        });
         let with_project = joined
             .flat_map(|one| volumes(&one.spec))
             .find_map(|name| cluster.home_of(name));

@@ -1,6 +1,9 @@
 //! `up --mirror`: checks the machines before anything changes, and waits until volumes have left their mirror.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use shoal_api_types::jobs::DataJob;
 use shoal_client::error::CliError;
@@ -11,6 +14,9 @@ use super::{
     summary,
 };
 use crate::{format::words::harmless, restoring::job, session::Session};
+
+/// An agent or a helper may be restarting.
+const FAILING_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The mirrored volumes of some services, each with the folder for which it stands.
 fn volumes<'a>(specs: impl Iterator<Item = &'a ServiceSpec>) -> BTreeSet<(String, Option<String>)> {
@@ -34,6 +40,7 @@ pub(super) async fn check(
     specs: &[ServiceSpec],
     is_asked: bool,
 ) -> Result<(), CliError> {
+    check_leaving(session, cluster, deployed, specs).await?;
     let refusal = |why: &str| CliError::failed(harmless(&format!("can't mirror this app: {why}")));
     let (volumes, is_on) = (
         volumes(specs.iter()),
@@ -71,6 +78,41 @@ pub(super) async fn check(
     }
 }
 
+/// Refuses to turn a mirror off whose data would not fit outside of it.
+async fn check_leaving(
+    session: &Session,
+    cluster: &Cluster,
+    deployed: &[Deployed],
+    specs: &[ServiceSpec],
+) -> Result<(), CliError> {
+    let turned_off = deployed.iter().map(|one| &one.spec).filter(|old| {
+        specs
+            .iter()
+            .any(|new| new.name == old.name && new.mirror().is_none())
+    });
+    let (volumes, data) = (
+        Vec::from_iter(volumes(turned_off)),
+        summary::data(deployed, cluster),
+    );
+    let Some(first) = data
+        .iter()
+        .find(|one| volumes.iter().any(|(name, _)| *name == one.mount.source))
+    else {
+        return Ok(());
+    };
+    job(
+        session,
+        Some(&first.home),
+        &DataJob::CheckLeavingMirror { volumes },
+    )
+    .await
+    .map_err(|error| {
+        CliError::failed(harmless(&format!(
+            "can't copy this app's data out of its mirror: {error}"
+        )))
+    })
+}
+
 /// Waits until the volumes of removed services are plain files again, for Docker Compose and for their deletion.
 pub(super) async fn until_copied_out(
     session: &mut Session,
@@ -95,7 +137,18 @@ pub(super) async fn until_copied_out(
         .iter()
         .filter(|node| node.spec.role == "manager" && node.status.state == "ready")
     {
-        while job(session, Some(&node.id), &question).await? {
+        let mut worked_at = Instant::now();
+        loop {
+            match job(session, Some(&node.id), &question).await {
+                Ok(false) => break,
+                Ok(true) => worked_at = Instant::now(),
+                Err(_) if worked_at.elapsed() < FAILING_TIME_MAX => {}
+                Err(error) => {
+                    return Err(CliError::failed(harmless(&format!(
+                        "the services are removed, but their data is still in its mirror: {error}. Until that is solved, their folders and volumes are outdated. `shoal compose up -d` goes on with the mirror"
+                    ))));
+                }
+            }
             tokio::time::sleep(Duration::from_millis(300)).await;
         }
     }

@@ -349,10 +349,11 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             .out
             .line("\nNo service has data that ties it to a machine.")?;
     }
+    let has_mirror = waiting.keys().any(|(_, _, is_mirrored)| *is_mirrored);
     for ((node, outlook, is_mirrored), names) in waiting {
         let names = Vec::from_iter(names).join(", ");
         if is_mirrored {
-            session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}\nMirrors are experimental. `shoal status` shows when the replicas are ready."))?;
+            session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}"))?;
             continue;
         }
         let text =
@@ -365,6 +366,11 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
         if let Some((every, _)) = outlook {
             session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", text(every)))?;
         }
+    }
+    if has_mirror {
+        session
+            .out
+            .line("Mirrors are experimental. `shoal status` shows when the replicas are ready.")?;
     }
     if services
         .iter()

@@ -115,12 +115,13 @@ impl Link<'_> {
             let (frame, is_last) = self.wait_on(&self.primary.pushed, |session| {
                 let Some(index) = sent
                     .checked_sub(session.done)
+                    .map(crate::index)
                     .filter(|_| session.connection.is_some())
                 else {
                     return Some(None);
                 };
-                let frame = session.backlog.get(index as usize)?.clone();
-                Some(Some((frame, index as usize + 1 == session.backlog.len())))
+                let frame = session.backlog.get(index)?.clone();
+                Some(Some((frame, index + 1 == session.backlog.len())))
             })??;
             stream.write_all(&frame).ok()?;
             sent += 1;

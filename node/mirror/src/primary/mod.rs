@@ -174,10 +174,13 @@ impl Primary {
         is_ready: impl Fn(&State) -> bool,
     ) -> MutexGuard<'_, State> {
         let (began, mut state) = (Instant::now(), locked(&self.state));
+        let mut carried_since = began;
         while state.sessions.values().any(&is_behind) || !is_ready(&state) {
             if began.elapsed() > state.service.patience {
                 self.place.fail(&Error::CutOff);
-            } else if began.elapsed() > SILENCE_MAX * 2 {
+            } else if !state.has_agent() {
+                carried_since = Instant::now();
+            } else if carried_since.elapsed() > SILENCE_MAX * 2 {
                 state.end(|_, session| is_behind(session));
             }
             state = self

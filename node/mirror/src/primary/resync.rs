@@ -8,7 +8,7 @@ use shoal_membership::codec;
 use super::{link::Link, state::BACKLOG_MAX};
 use crate::{
     frame::Kind,
-    image::{DIGEST_BYTES, PIECE, REGION},
+    image::{DIGEST_BYTES, PIECE, PIECE_BYTES, REGION},
 };
 
 /// The app may have to wait until a stage of this size is applied.
@@ -67,7 +67,7 @@ fn compare(link: Link<'_>, region: u64) -> Option<()> {
     // An answer may be lost with its connection.
     let (ours, theirs) = loop {
         let end = link.with(|session| session.push(Kind::Digests.frame(region, &[])))?;
-        let ours = link.primary.or_fail(link.primary.image.digests(region));
+        let ours = or_end(link, link.primary.image.digests(region))?;
         link.wait(|session| session.done >= end)?;
         if let Some((_, theirs)) = link
             .with(|session| session.digests.take())?
@@ -84,16 +84,30 @@ fn compare(link: Link<'_>, region: u64) -> Option<()> {
 }
 
 fn send(link: Link<'_>, offset: u64) -> Option<()> {
-    let mut piece = vec![0; PIECE as usize];
+    let mut piece = vec![0; PIECE_BYTES];
     // An app that keeps the backlog full must not starve the resync.
     let done = link.with(|session| session.done)?;
     link.wait(|session| {
         session.backlog_bytes < BACKLOG_MAX / 4
             || (session.done > done && session.backlog_bytes < BACKLOG_MAX + BACKLOG_MAX / 4)
     })?;
-    link.with(|session| {
-        link.primary
-            .or_fail(link.primary.image.read(offset, &mut piece));
-        session.push(Kind::Write.frame(offset, &piece));
-    })
+    let sent = link.with(|session| {
+        link.primary.image.read(offset, &mut piece).map(|()| {
+            session.push(Kind::Write.frame(offset, &piece));
+        })
+    })?;
+    or_end(link, sent)
+}
+
+/// A bad sector ends only the session, because the app may never need it.
+fn or_end<T>(link: Link<'_>, read: std::io::Result<T>) -> Option<T> {
+    if let Err(error) = &read {
+        link.with_state(|state| {
+            state.end(|node, _| *node == link.node);
+            state
+                .refusals
+                .insert(link.node, format!("the home can't read its image: {error}"))
+        });
+    }
+    read.ok()
 }

@@ -87,7 +87,7 @@ impl Session {
             return;
         };
         for piece in offset / PIECE..(offset + length as u64).div_ceil(PIECE) {
-            let word = (piece / 64) as usize;
+            let word = crate::index(piece / 64);
             missed.resize(missed.len().max(word + 1), 0);
             missed[word] |= 1 << (piece % 64);
         }

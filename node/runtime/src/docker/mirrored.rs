@@ -68,6 +68,17 @@ impl LocalVolume {
         Anchor(&self.data).mirror().is_some()
     }
 
+    /// Since when, in seconds since 1970.
+    pub fn mirrored_at(&self) -> Option<u64> {
+        Anchor(&self.data)
+            .mirror_link()
+            .symlink_metadata()
+            .ok()?
+            .mtime()
+            .try_into()
+            .ok()
+    }
+
     /// Whether tasks would find that data.
     pub fn has_mirror_mounted(&self) -> bool {
         matches!(Anchor(&self.data).mounted_mirror(), Some(Ok(_)))
@@ -151,13 +162,14 @@ impl LocalVolume {
     }
 
     /// Lets its own files count again.
-    pub(super) fn forget_mirror(&self) -> io::Result<()> {
+    pub fn forget_mirror(&self) -> io::Result<()> {
         self.unmount_mirror()?;
         anchor::remove(&Anchor(&self.data).mirror_link())
     }
 
-    /// The files that go into a mirror. `may_create`: whether a missing folder is new.
-    pub fn own_files(&self, folder: Option<&Path>, may_create: bool) -> io::Result<PathBuf> {
+    /// Brings its own files into their place, so that they can go into a mirror. Returns that place.
+    /// `may_create`: whether a missing folder is new.
+    pub fn uncover(&self, folder: Option<&Path>, may_create: bool) -> io::Result<PathBuf> {
         let anchor = Anchor(&self.data);
         self.forget_mirror()?;
         if let Some(folder) = folder {
@@ -172,14 +184,21 @@ impl LocalVolume {
 
     /// The image has got its own files.
     pub fn note_copied_into_mirror(&self, mark: &CopyMark) -> io::Result<()> {
-        if self.is_restored() {
-            fs::remove_file(self.data.with_file_name(RESTORED))?;
-        }
+        self.forget_restore()?;
         mark.put(&self.data)
+    }
+
+    fn forget_restore(&self) -> io::Result<()> {
+        if self.is_restored() {
+            fs::remove_file(self.data.with_file_name(RESTORED))
+        } else {
+            Ok(())
+        }
     }
 
     /// The volume has got the files from its mirror. They replace its folder now, because no task may follow.
     pub fn leave_mirror(&self) -> io::Result<()> {
+        self.forget_restore()?;
         CopyMark::remove(&self.data)?;
         self.settle()
     }

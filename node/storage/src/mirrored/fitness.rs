@@ -124,3 +124,24 @@ async fn check_other(shared: &Shared, node: NodeId, size: u64) -> Result<(), Cop
         ROUND_TRIP_MAX.as_millis()
     )))
 }
+
+/// Checks that these volumes would fit on the engine's disk.
+pub(crate) async fn check_leaving(
+    shared: &Shared,
+    volumes: Vec<(String, Option<String>)>,
+) -> Result<(), CopyFailure> {
+    let needed = bytes_of(shared, volumes).await + files::SPARE_BYTES;
+    match shared
+        .engine_folder()
+        .await
+        .and_then(|folder| files::free_bytes(&folder).ok())
+    {
+        Some(free) if free < needed => Err(CopyFailure::lasting(format!(
+            "{} has {} MiB free on its disk for volumes, but needs {} MiB",
+            shared.own_name(),
+            free >> 20,
+            needed >> 20
+        ))),
+        _ => Ok(()),
+    }
+}

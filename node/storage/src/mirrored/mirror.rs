@@ -6,7 +6,7 @@ use std::{
     os::unix::fs::DirBuilderExt,
     path::PathBuf,
     sync::Mutex,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use shoal_mirror::{Place, Status};
@@ -17,6 +17,9 @@ use shoal_scheduler::{
 use tokio::sync::watch;
 
 use crate::{Shared, locked};
+
+/// If mounts fail for this long, another replica takes over.
+const MOUNT_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Mirror {
     pub(super) name: String,
@@ -38,6 +41,9 @@ pub(super) struct Work {
     /// The size that the image needs for the volumes that it is about to get, in bytes. 0: they are not measured yet.
     pub(super) size: u64,
     pub(super) trouble: Option<CopyFailure>,
+    /// Since when mounts have failed, and when and why that was last found to take too long.
+    failing_since: Option<Instant>,
+    gave_up: Option<(Instant, String)>,
     /// When a primary last called.
     pub(super) called_at: Option<Instant>,
 }
@@ -81,15 +87,21 @@ impl Mirror {
         })
     }
 
-    /// Whether this is the primary, and has one of these volumes. Fails if it can't copy them out.
-    pub(crate) fn serves_any(&self, volumes: &[String]) -> Result<bool, CopyFailure> {
-        let is_listed = self
-            .status()
-            .proposal
-            .is_some_and(|record| volumes.iter().any(|name| record.volumes.contains_key(name)));
-        let trouble = locked(&self.work).trouble.clone();
-        trouble
-            .filter(|failure| is_listed && !failure.is_interruption)
+    /// Whether the replica still has one of these volumes. Fails if nobody is copying them out.
+    pub(crate) fn has_any(&self, volumes: &[String]) -> Result<bool, CopyFailure> {
+        let status = self.status();
+        let is_listed = volumes
+            .iter()
+            .any(|name| status.header.volumes.contains_key(name));
+        let is_idle = status.proposal.is_none() && !status.is_fed;
+        let idleness = is_idle.then(|| {
+            CopyFailure::interruption("its machine or most voters are missing".to_owned())
+        });
+        locked(&self.work)
+            .trouble
+            .clone()
+            .or(idleness)
+            .filter(|_| is_listed)
             .map_or(Ok(is_listed), Err)
     }
 
@@ -100,7 +112,7 @@ impl Mirror {
                 is_mounted,
                 ..
             },
-            work,
+            mut work,
         ) = (self.helper.borrow().clone(), locked(&self.work));
         if is_mounted {
             image.attached.clone_from(&work.attached);
@@ -108,6 +120,28 @@ impl Mirror {
         image.trouble = image
             .trouble
             .or(work.trouble.clone().map(|failure| failure.reason));
+        let lacks_volume = match &*self.duty.borrow() {
+            Some(Duty::Serve(serving)) => serving.volumes.iter().flatten().any(|(name, _)| {
+                image.header.volumes.contains_key(name) && !image.attached.contains(name)
+            }),
+            _ => false,
+        };
+        work.failing_since = (lacks_volume && image.trouble.is_some())
+            .then(|| work.failing_since.unwrap_or_else(Instant::now));
+        if work
+            .failing_since
+            .is_some_and(|since| since.elapsed() > MOUNT_TIME_MAX)
+        {
+            work.gave_up = Some(Instant::now()).zip(image.trouble.clone());
+        }
+        // The failure must outlast the handover, which ends the attempts.
+        if let Some((_, words)) = work
+            .gave_up
+            .as_ref()
+            .filter(|(at, _)| at.elapsed() < MOUNT_TIME_MAX)
+        {
+            (image.is_broken, image.trouble) = (true, Some(words.clone()));
+        }
         image
     }
 }

@@ -66,8 +66,21 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
     }
 }
 
-/// Notes that a restore is about to replace the files of a volume. The caller must have reserved it.
-pub(crate) fn note_restore(shared: &Shared, volume: &str) {
+/// Whether the data of a volume has gone into a mirror, and nobody has changed its own files since.
+pub(crate) async fn has_only_outdated_files(volume: &LocalVolume) -> bool {
+    let Some(since) = volume
+        .mirrored_at()
+        .filter(|_| !volume.has_mirror_mounted())
+    else {
+        return false;
+    };
+    files::usage(&volume.data, Duration::MAX)
+        .await
+        .is_ok_and(|usage| usage.changed_at <= since)
+}
+
+/// Notes that a restore is about to unmount a volume. The caller must have reserved it.
+pub(crate) fn note_detached(shared: &Shared, volume: &str) {
     for mirror in locked(&shared.mirrored).values() {
         locked(&mirror.work).attached.remove(volume);
     }
@@ -149,7 +162,7 @@ impl Volumes<'_> {
             .filter(|name| !wanted.contains_key(*name) && !serving.in_use.contains(*name))
         {
             result = result.and(
-                self.copy_out(name)
+                self.copy_out(name, serving.restored.contains(name))
                     .await
                     .map(|()| next.retain(|other, _| other != name)),
             );
@@ -170,7 +183,11 @@ impl Volumes<'_> {
                 result = result.and(self.mount(name, volume).await);
             }
         }
-        locked(&self.mirror.work).listing = Some((self.term(), next));
+        // Meanwhile, a task may have started on a volume that is no longer wanted.
+        if matches!(&*self.mirror.duty.borrow(), Some(Duty::Serve(now)) if now.volumes.as_ref().is_some_and(|now| now.keys().eq(wanted.keys())))
+        {
+            locked(&self.mirror.work).listing = Some((self.term(), next));
+        }
         result
     }
 
@@ -297,7 +314,7 @@ impl Volumes<'_> {
         let (own, folder, may_create) = (volume.clone(), wanted.folder.clone(), !wanted.has_home);
         let source = self
             .with_files(name, move |_| {
-                own.own_files(folder.as_deref().map(Path::new), may_create)
+                own.uncover(folder.as_deref().map(Path::new), may_create)
             })
             .await?;
         self.make_room(name, source.clone()).await?;
@@ -341,8 +358,24 @@ impl Volumes<'_> {
         )))
     }
 
-    async fn copy_out(&self, name: &str) -> Result<(), CopyFailure> {
+    /// If a user has `restored` the volume meanwhile, its own files stay.
+    async fn copy_out(&self, name: &str, restored: bool) -> Result<(), CopyFailure> {
         let volume = self.create(name, None).await?;
+        let (alone, own) = (self.reserve(name).await?, volume.clone());
+        self.with_files(name, move |_| own.unmount_mirror()).await?;
+        if restored && volume.is_restored() {
+            return self
+                .with_files(name, move |_| {
+                    volume.forget_mirror().and(volume.leave_mirror())
+                })
+                .await;
+        }
+        if !has_only_outdated_files(&volume).await {
+            volume
+                .forget_mirror()
+                .map_err(|error| self.shared.file_failure(name, &error))?;
+        }
+        drop(alone);
         self.save_hidden(&volume, None).await?;
         let _alone = self.reserve(name).await?;
         let bytes = files::usage(&self.path_of(name), Duration::MAX)
@@ -359,6 +392,8 @@ impl Volumes<'_> {
             }
             copy_files(&path, &new)?;
             volume.prepare_arrival(&new)?;
+            // A crash may have come while the files went into a folder.
+            fs::create_dir_all(&volume.data)?;
             swap(&new, &volume.data, true)?;
             volume.leave_mirror()?;
             fs::remove_dir_all(new)?;

@@ -49,7 +49,19 @@ pub(super) async fn work(shared: &Shared, jobs: &[SnapshotJob]) -> Vec<SnapshotR
             restoring::set_aside(shared, &job.slot, &job.volumes, false).await
         }
     };
-    vec![done.map(|_| restoring::last_aside(shared, &job.slot))]
+    // A takeover replaces no data, so an earlier snapshot does not belong to it.
+    let is_takeover = matches!(job.work, SnapshotWork::SetAside)
+        && job
+            .volumes
+            .iter()
+            .any(|one| shared.has_replica_of(&one.volume.name));
+    vec![done.map(|aside| {
+        if is_takeover {
+            aside
+        } else {
+            restoring::last_aside(shared, &job.slot)
+        }
+    })]
 }
 
 async fn restore(
