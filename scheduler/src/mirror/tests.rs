@@ -1,3 +1,5 @@
+//! Tests of records, rosters and exchanges.
+
 use shoal_membership::NodeId;
 
 use super::{Claim, Record, Roster, Term};

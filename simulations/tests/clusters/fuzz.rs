@@ -56,12 +56,19 @@ fn passes(seed: u64) {
     passes_with(seed, Feature::STATELESS);
 }
 
-/// The features of a seed that has found a bug of plain copies.
-fn without_mirror(seed: u64) -> Vec<Feature> {
-    Feature::drawn(&Case::of(seed))
+/// With a mirror, a seed would no longer reach the bug that it has found without one.
+fn without_mirror(case: &Case) -> Vec<Feature> {
+    Feature::drawn(case)
         .into_iter()
         .filter(|one| *one != Feature::Mirror)
         .collect()
+}
+
+fn passes_without_mirror(case: &Case) {
+    assert_eq!(
+        fuzz::explore(case, &without_mirror(case)).report.violation,
+        None
+    );
 }
 
 fn passes_with(seed: u64, features: &[Feature]) {
@@ -77,7 +84,7 @@ fn passes_with(seed: u64, features: &[Feature]) {
 #[test]
 fn clusters_recover_from_any_faults() {
     for seed in 0..4 {
-        passes_with(seed, &without_mirror(seed));
+        passes_with(seed, &without_mirror(&Case::of(seed)));
     }
 }
 
@@ -143,13 +150,13 @@ fn the_trace_of_a_seed_is_known() {
 /// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
 #[test]
 fn voters_take_over_again_after_the_only_manager_has_forgotten_that_they_did() {
-    passes_with(3_021, &without_mirror(3_021));
+    passes_with(3_021, &without_mirror(&Case::of(3_021)));
 }
 
 /// A worker drops a write that a purge covers, and a new node syncs with it.
 #[test]
 fn a_new_node_gets_a_write_that_a_worker_has_dropped() {
-    passes_with(281, &without_mirror(281));
+    passes_with(281, &without_mirror(&Case::of(281)));
 }
 
 /// Two new nodes have different plans when a service with a volume is created.
@@ -159,90 +166,90 @@ fn the_first_data_of_a_service_is_created_on_one_node() {
         machines: Some(3),
         ..Case::of(4_121)
     };
-    assert_eq!(fuzz::run_case(&case).violation, None);
+    passes_without_mirror(&case);
 }
 
 /// The same after the node with the data was removed.
 #[test]
 fn lost_data_is_created_again_on_one_node() {
-    assert_eq!(fuzz::run(10_224).violation, None);
+    passes_without_mirror(&Case::of(10_224));
 }
 
 /// A disk fills before the node has recorded a home, and has room again after another node has restored the data.
 #[test]
 fn a_home_that_has_waited_for_the_disk_does_not_undo_a_restore() {
-    assert_eq!(fuzz::run(10_063).violation, None);
+    passes_without_mirror(&Case::of(10_063));
 }
 
 /// A worker runs a slot whose home was removed. Its next task must get the new data.
 #[test]
 fn data_that_a_worker_has_created_again_gets_a_home() {
-    assert_eq!(fuzz::run(10_379).violation, None);
+    passes_without_mirror(&Case::of(10_379));
 }
 
 /// On slow links, a switch is back before any node counts as dead. The home returns a little later.
 #[test]
 fn an_outage_that_swim_has_missed_rolls_no_data_back() {
-    assert_eq!(fuzz::run(10_444).violation, None);
+    passes_without_mirror(&Case::of(10_444));
 }
 
 /// On slow links, SWIM probes the other missing nodes first.
 #[test]
 fn a_floating_address_is_taken_before_its_holder_is_suspected() {
-    assert_eq!(fuzz::run(40_096).violation, None);
+    passes_without_mirror(&Case::of(40_096));
 }
 
 /// A removed node demotes another one, which resigns and later drops the demotion.
 #[test]
 fn a_resignation_goes_with_its_demotion() {
-    assert_eq!(fuzz::run(40_344).violation, None);
+    passes_without_mirror(&Case::of(40_344));
 }
 
 /// The head office loses its only manager, and all shops are behind NAT.
 #[test]
 fn voters_outside_of_the_centre_reach_each_other() {
-    assert_eq!(fuzz::run(40_773).violation, None);
+    passes_without_mirror(&Case::of(40_773));
 }
 
 /// The only voter is in one shop, and the only node for a singleton in another.
 #[test]
 fn a_lease_passes_through_the_hub_between_two_shops() {
-    assert_eq!(fuzz::run(60_136).violation, None);
+    passes_without_mirror(&Case::of(60_136));
 }
 
 /// On slow links, SWIM suspects no node for ten seconds.
 #[test]
 fn a_floating_address_is_taken_before_any_node_is_suspected() {
-    assert_eq!(fuzz::run(60_622).violation, None);
+    passes_without_mirror(&Case::of(60_622));
 }
 
 /// A node with an old disk orders a shop's data into another shop. Then the data's node is drained.
 #[test]
 fn an_order_to_leave_the_zone_blocks_no_drain() {
-    assert_eq!(fuzz::run(61_465).violation, None);
+    passes_without_mirror(&Case::of(61_465));
 }
 
 #[test]
 fn a_run_counts_that_ended_while_its_node_lost_its_store() {
-    assert_eq!(fuzz::run(61_477).violation, None);
+    passes_without_mirror(&Case::of(61_477));
 }
 
 /// Two slots fail once on their new node, which dies before their old tasks have stopped.
 #[test]
 fn failures_on_a_dead_node_do_not_speed_an_update_up() {
-    assert_eq!(fuzz::run(61_528).violation, None);
+    passes_without_mirror(&Case::of(61_528));
 }
 
 /// The old home returns while the new one is sick, and gets the lease before it hears of the restore.
 #[test]
 fn a_home_that_returns_starts_no_task_on_replaced_data() {
-    assert_eq!(fuzz::run(61_822).violation, None);
+    passes_without_mirror(&Case::of(61_822));
 }
 
 /// A hub admits a machine before it hears of its own demotion, and takes that machine's writes.
 #[test]
 fn the_writes_of_a_node_go_with_its_refused_admission() {
-    assert_eq!(fuzz::run(61_794).violation, None);
+    passes_without_mirror(&Case::of(61_794));
 }
 
 /// A shop of managers removes a job and purges the removal, while other entries keep changing.
@@ -252,87 +259,93 @@ fn a_hub_learns_of_a_purge_in_a_busy_shop() {
         machines: Some(5),
         ..Case::of(75_171)
     };
-    assert_eq!(fuzz::run_case(&case).violation, None);
+    passes_without_mirror(&case);
 }
 
 /// A node with an old disk runs a slot whose home is dead. Then a person removes the home.
 #[test]
 fn a_task_with_data_is_not_replaced_by_one_without() {
-    assert_eq!(fuzz::run(80_189).violation, None);
+    passes_without_mirror(&Case::of(80_189));
 }
 
 /// A node misses the rumour of a service, and learns of it just before it starts another one with the same volume.
 #[test]
 fn first_data_waits_for_a_lost_rumour() {
-    assert_eq!(fuzz::run(81_367).violation, None);
+    passes_without_mirror(&Case::of(81_367));
 }
 
 /// The tasks of a bad update crash while their node is frozen. In the second run, other nodes judge the update, too.
 #[test]
 fn a_frozen_node_completes_no_bad_update() {
     for seed in [81_480, 82_320] {
-        assert_eq!(fuzz::run(seed).violation, None);
+        passes_without_mirror(&Case::of(seed));
     }
 }
 
 /// A node with an old disk has forgotten its promotion, and the only other node, which it has admitted since.
 #[test]
 fn a_node_shows_the_promotion_of_the_one_that_admitted_it() {
-    assert_eq!(fuzz::run(82_859).violation, None);
+    passes_without_mirror(&Case::of(82_859));
 }
 
 /// Both sides of a partition create the volume, and each side's entry wins for one of the services.
 #[test]
 fn services_that_share_a_volume_go_on_with_the_same_one() {
-    assert_eq!(fuzz::run(81_345).violation, None);
+    passes_without_mirror(&Case::of(81_345));
 }
 
 /// The worker has chosen its zone while it was a manager.
 #[test]
 fn a_worker_without_its_store_learns_its_zone_again() {
-    assert_eq!(fuzz::run(90_164).violation, None);
+    passes_without_mirror(&Case::of(90_164));
 }
 
 /// The demotion would void the entries that say where the data is.
 #[test]
 fn a_manager_without_its_store_demotes_no_node() {
-    assert_eq!(fuzz::run(91_361).violation, None);
+    passes_without_mirror(&Case::of(91_361));
 }
 
 /// A paused node becomes active just as another node stops the next slot.
 #[test]
 fn an_update_that_goes_back_to_a_skipped_slot_keeps_its_pace() {
-    assert_eq!(fuzz::run(91_775).violation, None);
+    passes_without_mirror(&Case::of(91_775));
 }
 
 /// Two of three nodes have lost a purge, and one of them has written it.
 #[test]
 fn the_last_holder_is_enough_to_give_a_node_its_own_purge_back() {
     for seed in [100_166, 101_065] {
-        assert_eq!(fuzz::run(seed).violation, None);
+        passes_without_mirror(&Case::of(seed));
     }
 }
 
 /// A node restores a copy, writes to it, and loses its store before the old home hears of that.
 #[test]
 fn a_move_does_not_replace_data_whose_restore_was_forgotten() {
-    assert_eq!(fuzz::run(101_078).violation, None);
+    passes_without_mirror(&Case::of(101_078));
 }
 
 /// A partition heals just after the other side has stopped a task of a global service.
 #[test]
 fn an_update_counts_the_slot_of_a_node_that_has_just_returned() {
-    assert_eq!(fuzz::run(110_272).violation, None);
+    passes_without_mirror(&Case::of(110_272));
 }
 
 /// A node is demoted twice by the same manager, and then gets an old disk.
 #[test]
 fn a_write_stays_endorsed_if_one_of_two_endorsements_is_removed() {
-    assert_eq!(fuzz::run(110_481).violation, None);
+    passes_without_mirror(&Case::of(110_481));
 }
 
 /// The node is behind a NAT, and the only machine that it reaches is a worker, too.
 #[test]
 fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
-    assert_eq!(fuzz::run(111_564).violation, None);
+    passes_without_mirror(&Case::of(111_564));
+}
+
+/// The primary of a mirror is cut off from five voters.
+#[test]
+fn questions_about_a_mirror_do_not_pile_up() {
+    assert_eq!(fuzz::run(40_096).violation, None);
 }

@@ -19,6 +19,8 @@ use crate::{
 };
 
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// A silent voter gets no more questions than this, so that there is room for those about leases.
+const OPEN_MAX: usize = 6;
 
 #[derive(Debug, Default)]
 pub(super) struct Recording {
@@ -60,9 +62,14 @@ impl Leases {
         }
         for question in questions {
             for node in question.voters.nodes() {
+                let open = calls
+                    .under_way
+                    .values()
+                    .filter(|call| (call.peer, call.purpose) == (node, Purpose::Records))
+                    .count();
                 if node == known.me() {
                     self.record_question(known, out, (node, None), question.clone());
-                } else {
+                } else if open < OPEN_MAX {
                     calls.ask_voter(
                         known,
                         out,
