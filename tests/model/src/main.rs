@@ -104,16 +104,16 @@ static MIRRORS: [MirrorScene; 3] = [
     mirror("a mirror with three voters", &[0, 1, 2], &[], [2, 2]),
     mirror("a mirror whose voter is replaced", &[0], &[1], [2, 2]),
     mirror(
-        "a mirror with one of three voters replaced",
+        "a mirror whose three voters become one",
         &[0, 1, 2],
-        &[1, 2, 3],
+        &[2],
         [1, 1],
     ),
 ];
 static MIRROR_BUGS: [(PlantedBug, usize); 3] = [
     (PlantedBug::StaleReplicaTakesOver, 0),
     (PlantedBug::DropNotAwaited, 0),
-    (PlantedBug::RecordsNotHandedOver, 2),
+    (PlantedBug::RecordsNotHandedOver, 1),
 ];
 
 fn main() -> ExitCode {
@@ -170,7 +170,10 @@ fn main() -> ExitCode {
 }
 
 trait Searchable:
-    Model<State: Debug + Hash + Send + Sync, Action: Debug> + Send + Sync + 'static
+    Model<State: Clone + Debug + Hash + PartialEq + Send + Sync, Action: Clone + Debug + PartialEq>
+    + Send
+    + Sync
+    + 'static
 {
 }
 impl Searchable for Scene {}
