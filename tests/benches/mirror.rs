@@ -121,7 +121,7 @@ fn main() {
             &lab,
             1,
             &format!(
-                "pgbench -h {} -p {port} -U postgres {options} | awk '/^tps/ {{ print $3 }}'",
+                "said=$(pgbench -h {} -p {port} -U postgres {options} postgres); echo \"$said\" | awk '/^tps/ {{ print $3 }}'",
                 lab.address(1)
             ),
         )

@@ -5,7 +5,7 @@
 //!                                   '- image
 //! ```
 //!
-//! Each machine runs one helper process for each image (`helper.rs`). It begins as a replica (`replica.rs`), may become the
+//! Each machine runs one helper process for each image (`process.rs`). It begins as a replica (`replica.rs`), may become the
 //! primary (`primary/`), and exits when that ends. Agents only carry its bytes, so they may restart. Reads are local.
 //! [`shoal_scheduler::mirror`] says which replica may become the primary, and why that loses nothing.
 //!
@@ -18,10 +18,10 @@ mod error;
 mod filesystem;
 mod frame;
 mod header;
-mod helper;
 mod image;
 pub mod needs;
 mod primary;
+mod process;
 mod replica;
 mod stage;
 
@@ -30,7 +30,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub use control::{Order, Place, Service, Status};
 pub use error::Error;
 pub use filesystem::size_for;
-pub use helper::run;
+pub use process::run;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

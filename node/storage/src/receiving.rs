@@ -152,7 +152,7 @@ impl Receiver<'_> {
         if files::is_empty(&existing.data).map_err(|error| shared.file_failure(name, &error))? {
             return Ok(None);
         }
-        if crate::mirrored::volumes::has_only_outdated_files(&existing).await {
+        if has_only_outdated_files(&existing).await {
             return Ok(Some(existing));
         }
         let is_copy = CopyMark::of(&existing.data).is_some_and(|mark| {
@@ -252,4 +252,17 @@ pub(super) fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()
         )?),
         false => fs::rename(copy, real).and_then(|()| fs::create_dir(copy)),
     }
+}
+
+/// Whether the data of a volume has gone into a mirror, and nobody has changed its own files since.
+pub(crate) async fn has_only_outdated_files(volume: &LocalVolume) -> bool {
+    let Some(since) = volume
+        .mirrored_at()
+        .filter(|_| !volume.has_mirror_mounted())
+    else {
+        return false;
+    };
+    files::usage(&volume.data, Duration::MAX)
+        .await
+        .is_ok_and(|usage| usage.changed_at <= since)
 }

@@ -7,7 +7,7 @@ pub(crate) mod carrying;
 pub(crate) mod fitness;
 mod mirror;
 pub(crate) mod supervising;
-pub(crate) mod volumes;
+mod volumes;
 
 use std::sync::Arc;
 
@@ -43,6 +43,13 @@ impl Storage {
 }
 
 impl Shared {
+    /// Notes that a restore is about to unmount a volume. The caller must have reserved it.
+    pub(crate) fn note_detached(&self, volume: &str) {
+        for mirror in locked(&self.mirrored).values() {
+            locked(&mirror.work).attached.remove(volume);
+        }
+    }
+
     pub(crate) fn mirror(&self, name: &str) -> Option<Arc<Mirror>> {
         locked(&self.mirrored).get(name).cloned()
     }

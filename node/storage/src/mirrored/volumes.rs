@@ -66,26 +66,6 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
     }
 }
 
-/// Whether the data of a volume has gone into a mirror, and nobody has changed its own files since.
-pub(crate) async fn has_only_outdated_files(volume: &LocalVolume) -> bool {
-    let Some(since) = volume
-        .mirrored_at()
-        .filter(|_| !volume.has_mirror_mounted())
-    else {
-        return false;
-    };
-    files::usage(&volume.data, Duration::MAX)
-        .await
-        .is_ok_and(|usage| usage.changed_at <= since)
-}
-
-/// Notes that a restore is about to unmount a volume. The caller must have reserved it.
-pub(crate) fn note_detached(shared: &Shared, volume: &str) {
-    for mirror in locked(&shared.mirrored).values() {
-        locked(&mirror.work).attached.remove(volume);
-    }
-}
-
 struct Volumes<'a> {
     shared: &'a Shared,
     mirror: &'a Mirror,
@@ -370,7 +350,7 @@ impl Volumes<'_> {
                 })
                 .await;
         }
-        if !has_only_outdated_files(&volume).await {
+        if !crate::receiving::has_only_outdated_files(&volume).await {
             volume
                 .forget_mirror()
                 .map_err(|error| self.shared.file_failure(name, &error))?;

@@ -227,7 +227,7 @@ pub(crate) async fn place(
             WAIT_MAX,
         )
         .await?;
-        crate::mirrored::volumes::note_detached(shared, name);
+        shared.note_detached(name);
         let placed = files::blocking(move || {
             real.prepare_arrival(&copy)?;
             swap(&copy, &real.data, true)?;
