@@ -71,7 +71,10 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
             spec.needs_lease() && failed > 0 && failed * 2 >= voters.len(),
         )
         || audit.exempts(Exemption::DataStranded, is_stranded(world, short))
-        || audit.exempts(Exemption::NoReplica, lacks_replica(world, spec))
+        || audit.exempts(
+            Exemption::NoReplica,
+            lacks_replica(world, short.service.id, spec),
+        )
         || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
 }
 

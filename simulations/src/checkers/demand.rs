@@ -191,7 +191,7 @@ pub(super) fn lacks_founder(world: &World, spec: &ServiceSpec) -> bool {
 }
 
 /// Whether a service's data is in a mirror of which no running manager has a current replica.
-pub(super) fn lacks_replica(world: &World, spec: &ServiceSpec) -> bool {
+pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpec) -> bool {
     let Some((image, latest)) = spec
         .stack()
         .and_then(|image| world.audit.records.get_key_value(image))
@@ -201,30 +201,16 @@ pub(super) fn lacks_replica(world: &World, spec: &ServiceSpec) -> bool {
     // Data that is not mirrored never leaves a worker, and only a manager can copy it out of its image.
     let is_locked_in = |one: usize| {
         let machine = &world.machines[one];
-        let is_home = |peer: &shoal_scheduler::peer::Peer| {
-            let mut services = world
-                .audit
-                .views
-                .values()
-                .flat_map(|view| &view.services)
-                .filter(|(_, one)| one.spec.name == spec.name);
-            services.any(|(id, _)| {
-                peer.data_of(*id, shoal_scheduler::task::Slot::Number(1))
-                    .is_some_and(|(home, _)| home == machine.id())
-            })
-        };
+        let data = machine
+            .peer
+            .as_ref()
+            .and_then(|peer| peer.data_of(service, shoal_scheduler::task::Slot::Number(1)));
         !world.accepts_orders(one)
             && machine.disk.replicas.contains_key(image)
-            && machine.peer.as_ref().is_some_and(is_home)
+            && data.is_some_and(|(home, _)| home == machine.id())
     };
     if spec.mirror().is_none() && world.running().into_iter().any(is_locked_in) {
         return true;
-    }
-    if latest.volumes.is_empty() {
-        // The home has failed while it filled the image. Users must then be told the way out.
-        let mut warnings = world.audit.views.values().flat_map(|view| &view.warnings);
-        return spec.mirror().is_some()
-            && warnings.any(|words| words.contains(&format!("shoal recover {image}")));
     }
     let is_current = |machine: &Machine| {
         machine
@@ -233,8 +219,9 @@ pub(super) fn lacks_replica(world: &World, spec: &ServiceSpec) -> bool {
             .get(image)
             .is_some_and(|one| one.header.is_current_on(machine.id(), latest))
     };
-    !world
-        .running()
-        .into_iter()
-        .any(|one| world.accepts_orders(one) && is_current(&world.machines[one]))
+    !latest.volumes.is_empty()
+        && !world
+            .running()
+            .into_iter()
+            .any(|one| world.accepts_orders(one) && is_current(&world.machines[one]))
 }

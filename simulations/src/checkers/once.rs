@@ -152,7 +152,7 @@ impl Once {
                     .get(&slot.0)
                     .filter(|_| runs == 0)
                     .is_some_and(|spec| {
-                        audit.exempts(Exemption::NoReplica, lacks_replica(world, spec))
+                        audit.exempts(Exemption::NoReplica, lacks_replica(world, slot.0, spec))
                             || audit.exempts(
                                 Exemption::DataStranded,
                                 is_on_worker

@@ -175,6 +175,10 @@ fn may_wait(world: &World, service: ServiceId) -> bool {
             .any(|waiting| waiting == service)
             || plan.pending.iter().any(|slot| slot.service == service)
             || is_kept_by_a_paused_node(&input, service)
+            || input
+                .services
+                .get(&service)
+                .is_some_and(|spec| super::demand::lacks_replica(world, service, spec))
     };
     let lacks_voters = world.machines.iter().flat_map(|one| &one.peer).any(|peer| {
         peer.placement()
