@@ -349,3 +349,9 @@ fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
 fn questions_about_a_mirror_do_not_pile_up() {
     assert_eq!(fuzz::run(40_096).violation, None);
 }
+
+/// Only the home may run the app, and it boots from an old image of its disk.
+#[test]
+fn a_stale_home_catches_up_while_its_task_has_the_lease() {
+    assert_eq!(fuzz::run(1_037).violation, None);
+}

@@ -260,12 +260,14 @@ impl Image {
         }
     }
 
-    /// With the leases of the tasks, a new primary knows that those of the old one have ended.
+    /// With the leases of the tasks, a new primary knows that those of the old one have ended. A donor runs no tasks, and
+    /// those that wait for it on a stale home keep their leases.
     fn want_leases(&mut self, known: &Knowledge, name: &str) {
         let slots = self
             .app
             .copied
             .iter()
+            .filter(|_| !self.is_donor || self.is_taking_over)
             .flat_map(|(_, group, _)| &group.slots);
         self.leases.extend(slots.filter_map(|(service, slot)| {
             lease_of(&known.desired.catalog.services().get(service)?.spec, *slot)
