@@ -77,12 +77,14 @@ impl Checker for Quiet {
     }
 }
 
-/// The number of machines that run singletons, or that may ask in vain for their leases because most voters are gone.
+/// The number of machines that run singletons or mirrors, or that may ask in vain for their leases because most voters are gone.
 fn holders(world: &World) -> usize {
     let runs = |machine: &&Machine| {
         let mut tasks = machine.tasks.values().filter(|task| task.is_running);
         let voters = machine.peer.as_ref().and_then(|peer| peer.voters());
-        tasks.any(|task| task.spec.needs_lease()) || voters.is_some_and(|voters| !voters.are_enough)
+        tasks.any(|task| task.spec.needs_lease())
+            || machine.helpers.values().any(|one| one.primary.is_some())
+            || voters.is_some_and(|voters| !voters.are_enough)
     };
     world
         .machines
