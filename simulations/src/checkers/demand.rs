@@ -190,28 +190,49 @@ pub(super) fn lacks_founder(world: &World, spec: &ServiceSpec) -> bool {
     spec.needs_lease() && !world.running().into_iter().any(can_found)
 }
 
-/// Whether a service's data is in a mirror of which no running manager has a current replica.
+/// Whether a service's data is in a mirror of which no running manager has a current replica, or was lost on its way there.
 pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpec) -> bool {
-    let Some((image, latest)) = spec
-        .stack()
-        .and_then(|image| world.audit.records.get_key_value(image))
-    else {
+    let Some(image) = spec.stack() else {
         return false;
+    };
+    let home_for = |one: usize| {
+        Some(
+            world.machines[one]
+                .peer
+                .as_ref()?
+                .data_of(service, Slot::Number(1))?
+                .0,
+        )
     };
     // Data that is not mirrored never leaves a worker, and only a manager can copy it out of its image.
     let is_locked_in = |one: usize| {
         let machine = &world.machines[one];
-        let data = machine
-            .peer
-            .as_ref()
-            .and_then(|peer| peer.data_of(service, shoal_scheduler::task::Slot::Number(1)));
         !world.accepts_orders(one)
             && machine.disk.replicas.contains_key(image)
-            && data.is_some_and(|(home, _)| home == machine.id())
+            && home_for(one) == Some(machine.id())
     };
     if spec.mirror().is_none() && world.running().into_iter().any(is_locked_in) {
         return true;
     }
+    let Some(latest) = world
+        .audit
+        .records
+        .get(image)
+        .filter(|one| !one.volumes.is_empty())
+    else {
+        let is_lost = |home| {
+            world
+                .running()
+                .into_iter()
+                .all(|one| world.machines[one].id() != home)
+        };
+        return spec.mirror().is_some()
+            && world
+                .running()
+                .into_iter()
+                .filter_map(home_for)
+                .any(is_lost);
+    };
     let is_current = |machine: &Machine| {
         machine
             .disk
@@ -219,9 +240,8 @@ pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpe
             .get(image)
             .is_some_and(|one| one.header.is_current_on(machine.id(), latest))
     };
-    !latest.volumes.is_empty()
-        && !world
-            .running()
-            .into_iter()
-            .any(|one| world.accepts_orders(one) && is_current(&world.machines[one]))
+    !world
+        .running()
+        .into_iter()
+        .any(|one| world.accepts_orders(one) && is_current(&world.machines[one]))
 }
