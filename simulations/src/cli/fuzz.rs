@@ -118,7 +118,12 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
             thread::sleep(Duration::from_millis(50));
             if shown.elapsed() >= PROGRESS_EVERY {
                 shown = Instant::now();
-                show_progress(&total, started, &seeds, until.is_some());
+                show_progress(
+                    &total,
+                    started,
+                    &seeds,
+                    until.is_some() || args.zones || args.mirrors,
+                );
             }
         }
     });
@@ -201,13 +206,13 @@ fn show_progress(
     total: &Mutex<Total>,
     started: Instant,
     seeds: &std::ops::Range<u64>,
-    is_timed: bool,
+    is_count_unknown: bool,
 ) {
     let Ok(total) = total.lock() else { return };
     let rate = total.seeds as f64 / started.elapsed().as_secs_f64();
     let all = seeds.end - seeds.start;
     let left = (all - total.seeds.min(all)) as f64 / rate.max(1e-9);
-    let rest = if is_timed || total.seeds == 0 {
+    let rest = if is_count_unknown || total.seeds == 0 {
         String::new()
     } else {
         format!(" of {all}, {left:.0} s left")
