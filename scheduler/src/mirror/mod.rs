@@ -15,6 +15,7 @@
 //! No clock takes part. Leases only keep two nodes from interrupting each other.
 //!
 //! While an app writes, the primary renews the record every few seconds. So rule 3 also finds an old copy of a whole disk.
+//! A replica without a primary gives the voters its header, which only makes that rule stricter.
 //!
 //! A user can go on without a current replica: by restoring a snapshot, or by starting new voters. The record then notes a
 //! fork, and replicas of the abandoned history are set aside instead of overwritten.

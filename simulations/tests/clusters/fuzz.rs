@@ -355,3 +355,15 @@ fn questions_about_a_mirror_do_not_pile_up() {
 fn a_stale_home_catches_up_while_its_task_has_the_lease() {
     assert_eq!(fuzz::run(1_037).violation, None);
 }
+
+/// The home is demoted while no other node can take over.
+#[test]
+fn a_task_that_waits_for_its_mirror_blocks_no_takeover() {
+    assert_eq!(fuzz::run(201_299).violation, None);
+}
+
+/// The home is the only voter, and boots from an old image of its disk.
+#[test]
+fn a_replica_reminds_the_voters_of_its_later_record() {
+    assert_eq!(fuzz::run(200_657).violation, None);
+}

@@ -168,20 +168,11 @@ impl State {
             }
             Action::Store(index, reached) => {
                 let Replica {
-                    header,
-                    set,
-                    roster,
-                    ..
+                    header, set, ..
                 } = self.replicas[index].clone();
-                roster?;
                 if self
                     .exchange(&scene.set(set), &Register::storing(header.clone()), reached)
-                    .is_some()
-                {
-                    self.replicas[index]
-                        .roster
-                        .as_mut()?
-                        .note_stored(header.stamp);
+                    .is_some() && let Some(roster) = &mut self.replicas[index].roster { roster.note_stored(header.stamp);
                 }
             }
             Action::HearOfVoters(index) => {
@@ -292,7 +283,7 @@ impl Model for MirrorScene {
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         let subsets = 1..1 << state.voters.len();
-        for (index, replica) in state.replicas.iter().enumerate() {
+        for index in 0..state.replicas.len() {
             actions.extend(
                 [
                     Action::Promote,
@@ -312,7 +303,7 @@ impl Model for MirrorScene {
             actions.extend(
                 subsets
                     .clone()
-                    .filter(|_| replica.roster.is_some())
+                    
                     .map(|reached| Action::Store(index, reached)),
             );
         }

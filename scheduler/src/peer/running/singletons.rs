@@ -236,6 +236,15 @@ impl Running {
             if task.is_held() && !known.leased.held.contains_key(&singleton.lease) {
                 return true;
             }
+            // Nor does a task that waits for a mirror. If this node may mount it, the mirror asks for the leases.
+            if !is_with_runtime(task)
+                && self
+                    .specs
+                    .get(id)
+                    .is_some_and(|spec| self.mirroring.check(known, spec).is_err())
+            {
+                return true;
+            }
             // The fence hears of no further renewals, so it kills the task. But nobody knows whether that succeeds. So
             // the lease is not given back, and another node can get it only when it has ended.
             let is_stuck = singleton.is_stuck(task, now, has_lost_engine);

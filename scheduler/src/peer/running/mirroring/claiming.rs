@@ -70,10 +70,21 @@ impl Claiming {
         }
     }
 
-    /// Reads the record, unless that has just happened.
-    pub(super) fn read(&mut self, known: &mut Knowledge, out: &mut Outbox, image: &str) {
+    /// Reads the record, unless that has just happened. Voters with an earlier one than `reminder` store that.
+    pub(super) fn read(
+        &mut self,
+        known: &mut Knowledge,
+        out: &mut Outbox,
+        image: &str,
+        reminder: Option<Record>,
+    ) {
         if !self.has_just_read(known) {
-            self.send(known, out, image, Register::default());
+            self.send(
+                known,
+                out,
+                image,
+                Register::storing(reminder.unwrap_or_default()),
+            );
         }
     }
 

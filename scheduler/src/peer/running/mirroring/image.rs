@@ -13,7 +13,7 @@ use crate::{
     peer::{
         Knowledge, Outbox,
         knowledge::leased::{lease_key, lease_of},
-        orders::volume::{assessment::Assessment, copies},
+        orders::volume::{assessment::Assessment, copies, mirrors},
         outbox::write_requests::{Takeover, WriteRequest},
     },
     recovery::{Home, Obstacle, Step},
@@ -246,9 +246,21 @@ impl Image {
         let is_idle = !self.status.is_fed && self.status != ImageStatus::default();
         self.is_waiting |= leads || is_idle;
         if self.is_waiting && !known.desired.is_demoted() {
-            self.claiming.read(known, out, name);
+            self.claiming
+                .read(known, out, name, self.reminder(known, name));
         }
         self.claiming.claim.is_none().then_some(Duty::Follow)
+    }
+
+    /// A header that the voters never got, or that an old image of a disk has made them forget. With it, they can tell that
+    /// such an image is stale. That is of no use once the home writes again.
+    fn reminder(&self, known: &Knowledge, name: &str) -> Option<Record> {
+        let is_served = self.app.home.is_some_and(|home| {
+            known.nodes.presence.is_alive(&home)
+                && mirrors::report_of(known, &home, name).is_some_and(|one| one.is_primary)
+        });
+        (self.is_current(known) && !self.status.is_fed && !is_served)
+            .then(|| self.status.header.clone())
     }
 
     fn removal(&self) -> Duty {
@@ -260,8 +272,7 @@ impl Image {
         }
     }
 
-    /// With the leases of the tasks, a new primary knows that those of the old one have ended. A donor runs no tasks, and
-    /// those that wait for it on a stale home keep their leases.
+    /// With the leases of the tasks, a new primary knows that those of the old one have ended. A donor runs no tasks.
     fn want_leases(&mut self, known: &Knowledge, name: &str) {
         let slots = self
             .app

@@ -87,6 +87,36 @@ impl Image {
 }
 
 impl Mirroring {
+    /// Checks that no image keeps a new task from its data.
+    pub(in crate::peer::running) fn check(
+        &self,
+        known: &Knowledge,
+        spec: &ServiceSpec,
+    ) -> Result<(), Missing> {
+        for (name, image) in &self.images {
+            let (header, is_mirrored) = (
+                &image.status.header,
+                spec.mirror() == Some(name) && !image.app.volumes.is_empty(),
+            );
+            let is_here = image.is_home || (header.primary == Some(known.me()) && !image.is_stale);
+            let concerns = |volume: &String| {
+                let may_be_listed = header.exists() && spec.stack() == Some(name);
+                is_mirrored
+                    || (is_here
+                        && (may_be_listed
+                            || image.app.volumes.contains_key(volume)
+                            || header.volumes.contains_key(volume)))
+            };
+            if !volumes_of(spec)
+                .filter(concerns)
+                .all(|volume| image.is_ready(&volume))
+            {
+                return Err(image.lack(known, name, &spec.name));
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the volumes of a group can't be read now, because their image is not mounted.
     pub(in crate::peer::running) fn withholds(&self, group: &Group) -> bool {
         self.images.values().any(|image| {
@@ -124,28 +154,7 @@ impl Running {
             self.based_on = None;
             return Err(Missing::anywhere("preparing".to_owned()));
         }
-        for (name, image) in &self.mirroring.images {
-            let (header, is_mirrored) = (
-                &image.status.header,
-                spec.mirror() == Some(name) && !image.app.volumes.is_empty(),
-            );
-            let is_here = image.is_home || (header.primary == Some(known.me()) && !image.is_stale);
-            let concerns = |volume: &String| {
-                let may_be_listed = header.exists() && spec.stack() == Some(name);
-                is_mirrored
-                    || (is_here
-                        && (may_be_listed
-                            || image.app.volumes.contains_key(volume)
-                            || header.volumes.contains_key(volume)))
-            };
-            if !volumes_of(spec)
-                .filter(concerns)
-                .all(|volume| image.is_ready(&volume))
-            {
-                return Err(image.lack(known, name, &spec.name));
-            }
-        }
-        Ok(())
+        self.mirroring.check(known, spec)
     }
 
     /// Decides about all images, and stops the tasks that are in the way.
