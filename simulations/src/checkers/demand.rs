@@ -190,7 +190,8 @@ pub(super) fn lacks_founder(world: &World, spec: &ServiceSpec) -> bool {
     spec.needs_lease() && !world.running().into_iter().any(can_found)
 }
 
-/// Whether a service's data is in a mirror of which no running manager has a current replica, or was lost on its way there.
+/// Whether a service's data is in a mirror of which no running manager has a current replica, or has not got there before its
+/// home was lost or demoted.
 pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpec) -> bool {
     let Some(image) = spec.stack() else {
         return false;
@@ -224,9 +225,9 @@ pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpe
             world
                 .running()
                 .into_iter()
-                .all(|one| world.machines[one].id() != home)
+                .all(|one| world.machines[one].id() != home || !world.accepts_orders(one))
         };
-        return spec.mirror().is_some()
+        return is_of_mirrored_app(world, spec)
             && world
                 .running()
                 .into_iter()
@@ -244,4 +245,17 @@ pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpe
         .running()
         .into_iter()
         .any(|one| world.accepts_orders(one) && is_current(&world.machines[one]))
+}
+
+/// Whether any service of its stack asks for a mirror. Their data stays together.
+pub(super) fn is_of_mirrored_app(world: &World, spec: &ServiceSpec) -> bool {
+    let mut peers = world.machines.iter().flat_map(|one| &one.peer);
+    spec.stack().is_some()
+        && peers.any(|peer| {
+            peer.placement()
+                .0
+                .services
+                .values()
+                .any(|one| one.mirror() == spec.stack())
+        })
 }

@@ -171,14 +171,18 @@ fn may_wait(world: &World, service: ServiceId) -> bool {
     };
     let waits_on = |peer: &Peer| {
         let (input, plan) = peer.placement();
+        // Other rules judge whether a mirror should have left a worker.
+        let is_on_worker = input.homes.iter().any(|(slot, home)| {
+            slot.0 == service && peer.registry().trust().is_demoted(&home.node)
+        });
         peer.without_a_key(&can_seal)
             .any(|waiting| waiting == service)
             || plan.pending.iter().any(|slot| slot.service == service)
             || is_kept_by_a_paused_node(&input, service)
-            || input
-                .services
-                .get(&service)
-                .is_some_and(|spec| super::demand::lacks_replica(world, service, spec))
+            || input.services.get(&service).is_some_and(|spec| {
+                super::demand::lacks_replica(world, service, spec)
+                    || (is_on_worker && super::demand::is_of_mirrored_app(world, spec))
+            })
     };
     let lacks_voters = world.machines.iter().flat_map(|one| &one.peer).any(|peer| {
         peer.placement()
