@@ -71,7 +71,7 @@ pub struct Serving {
     pub volumes: Option<BTreeMap<String, MirroredVolume>>,
     /// The listed volumes of slots that a user has restored since.
     pub restored: BTreeSet<String>,
-    /// The volumes that tasks use now. They must stay as they are.
+    /// The volumes that must stay as they are: tasks use them, or the registry still has them on another node.
     pub in_use: BTreeSet<String>,
     /// If a flush waits for this long, the tasks have lost their leases. It must fail then, or they could not end.
     pub patience: Duration,

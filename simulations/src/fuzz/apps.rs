@@ -115,10 +115,19 @@ impl Run<'_> {
             labels["com.docker.stack.namespace"] = json!(volume);
             // A second service of the stack may write to the same volume.
             let writers = usize::from(self.has(feature)) * rng.random_range(1..=2);
-            for name in ["main", "helper"].into_iter().take(writers) {
+            let is_apart = self.has(Feature::TwoVolumes) && labels.get("shoal.mirror").is_some();
+            for name in ["main", "helper"]
+                .into_iter()
+                .take(if is_apart { 2 } else { writers })
+            {
+                let source = if is_apart && name == "helper" {
+                    "uploads"
+                } else {
+                    "data"
+                };
                 let mut spec = spec(&format!("{volume}_{name}"), is_per_zone);
                 spec["Labels"]["com.docker.stack.namespace"] = json!(volume);
-                spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([{"Type": "volume", "Source": format!("{volume}_data"), "Target": "/data", "VolumeOptions": {"Labels": labels}}]);
+                spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([{"Type": "volume", "Source": format!("{volume}_{source}"), "Target": "/data", "VolumeOptions": {"Labels": labels}}]);
                 all.push(spec);
             }
         }

@@ -43,6 +43,8 @@ pub enum Feature {
     Drills,
     /// The volume with copies is mirrored, and users turn that off and on. It needs three managers on one LAN.
     Mirror,
+    /// The mirrored app has two services, each with a volume of its own.
+    TwoVolumes,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -86,6 +88,9 @@ impl Feature {
         let can_mirror =
             layout.is_none() && all.contains(&Self::Copies) && !all.contains(&Self::Workers);
         all.extend((can_mirror && rng.random_bool(0.6)).then_some(Self::Mirror));
+        all.extend(
+            (all.contains(&Self::Mirror) && rng.random_bool(0.5)).then_some(Self::TwoVolumes),
+        );
         all
     }
 }

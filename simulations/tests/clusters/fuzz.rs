@@ -60,7 +60,7 @@ fn passes(seed: u64) {
 fn without_mirror(case: &Case) -> Vec<Feature> {
     Feature::drawn(case)
         .into_iter()
-        .filter(|one| *one != Feature::Mirror)
+        .filter(|one| ![Feature::Mirror, Feature::TwoVolumes].contains(one))
         .collect()
 }
 
@@ -69,6 +69,12 @@ fn passes_without_mirror(case: &Case) {
         fuzz::explore(case, &without_mirror(case)).report.violation,
         None
     );
+}
+
+fn passes_with_one_volume(seed: u64) {
+    let mut features = Feature::drawn(&Case::of(seed));
+    features.retain(|one| *one != Feature::TwoVolumes);
+    passes_with(seed, &features);
 }
 
 fn passes_with(seed: u64, features: &[Feature]) {
@@ -347,23 +353,35 @@ fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
 /// The primary of a mirror is cut off from five voters.
 #[test]
 fn questions_about_a_mirror_do_not_pile_up() {
-    assert_eq!(fuzz::run(40_096).violation, None);
+    passes_with_one_volume(40_096);
 }
 
 /// Only the home may run the app, and it boots from an old image of its disk.
 #[test]
 fn a_stale_home_catches_up_while_its_task_has_the_lease() {
-    assert_eq!(fuzz::run(1_037).violation, None);
+    passes_with_one_volume(1_037);
 }
 
 /// The home is demoted while no other node can take over.
 #[test]
 fn a_task_that_waits_for_its_mirror_blocks_no_takeover() {
-    assert_eq!(fuzz::run(201_299).violation, None);
+    passes_with_one_volume(201_299);
 }
 
 /// The home is the only voter, and boots from an old image of its disk.
 #[test]
 fn a_replica_reminds_the_voters_of_its_later_record() {
-    assert_eq!(fuzz::run(200_657).violation, None);
+    passes_with_one_volume(200_657);
+}
+
+/// The volume has left the mirror, and is then restored on a node whose stale replica still lists it.
+#[test]
+fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
+    assert_eq!(fuzz::run(205_047).violation, None);
+}
+
+/// The only current replica is lost.
+#[test]
+fn stale_replicas_wait_quietly() {
+    assert_eq!(fuzz::run(204_947).violation, None);
 }

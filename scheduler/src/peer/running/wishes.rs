@@ -1,4 +1,5 @@
-//! Finds the data that should leave this node: because a user has ordered it, or because its slot may not stay here.
+//! Finds the data that should leave this node: because a user has ordered it, its slot may not stay here, or
+//! its app's mirror is elsewhere.
 
 use std::collections::BTreeSet;
 
@@ -63,12 +64,26 @@ pub(super) fn wishes(
         covered.extend(&wish.group.slots);
         is_first
     });
-    for slot in here.iter().filter(|slot| must_leave(known, slot)) {
+    let is_mirrored = |slot: &SlotKey| {
+        desired
+            .catalog
+            .services()
+            .get(&slot.0)
+            .is_some_and(|one| one.spec.mirror().is_some())
+    };
+    for slot in here
+        .iter()
+        .filter(|slot| must_leave(known, slot) || is_mirrored(slot))
+    {
         if !covered.contains(slot)
             && let Ok(group) = Group::of(desired, slot)
         {
+            let (targets, obstacle) = match group.mirror_elsewhere(known) {
+                Some(node) => (vec![node], None),
+                None if must_leave(known, slot) => group.targets(desired, &known.placing, slot),
+                None => continue,
+            };
             covered.extend(&group.slots);
-            let (targets, obstacle) = group.targets(desired, &known.placing, slot);
             wishes.push(Wish {
                 slot: *slot,
                 targets,

@@ -116,3 +116,80 @@ fn two_machines_are_refused() {
         .to_string();
     assert!(refusal.contains("needs 3 managers"), "{refusal}");
 }
+
+/// A second service of the app, with a volume of its own.
+fn add_files(world: &mut World, machine: usize) {
+    let mut spec = mirrored(true, 0);
+    spec["Name"] = json!("files");
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("files");
+    ordered(
+        world,
+        machine,
+        Order::CreateService {
+            spec_json: spec.to_string(),
+        },
+    );
+    pass(world, SECOND * 60);
+    assert_eq!(
+        Vec::from_iter(world.running_tasks("files").iter().map(|task| task.0)),
+        places(world)
+    );
+}
+
+fn remove(world: &mut World, machine: usize, name: &str) {
+    let service = view(world, machine)
+        .services
+        .values()
+        .find(|one| one.spec.name == name)
+        .expect("the service exists")
+        .id;
+    ordered(world, machine, Order::RemoveService { service });
+}
+
+/// `time`: from the removal of the second service to a power cut of the home.
+fn a_removed_service_gets_its_data_back(time: Duration) {
+    let mut world = with_mirror(3, 6);
+    add_files(&mut world, 0);
+    let before = world.machines[0].contents["files"].writes.clone();
+    remove(&mut world, 1, "files");
+    pass(&mut world, time);
+    world.cut_power(0);
+    let new = restored(&mut world, SECOND * 30);
+    world.boot(0);
+    pass(&mut world, SECOND * 60);
+    add_files(&mut world, 1);
+    assert!(
+        !before.is_empty()
+            && world.machines[new].contents["files"]
+                .writes
+                .starts_with(&before)
+    );
+}
+
+#[test]
+fn a_volume_that_is_leaving_the_mirror_belongs_to_the_node_that_takes_over() {
+    a_removed_service_gets_its_data_back(Duration::ZERO);
+}
+
+#[test]
+fn a_volume_that_has_left_the_mirror_follows_it_when_its_service_returns() {
+    a_removed_service_gets_its_data_back(SECOND * 30);
+}
+
+#[test]
+fn an_app_whose_home_dies_during_its_removal_can_start_again() {
+    let mut world = with_mirror(3, 7);
+    let before = writes(&world, 0);
+    world.cut_power(0);
+    remove(&mut world, 1, DB);
+    pass(&mut world, SECOND * 60);
+    ordered(
+        &mut world,
+        1,
+        Order::CreateService {
+            spec_json: mirrored(true, 0).to_string(),
+        },
+    );
+    let new = restored(&mut world, SECOND * 60);
+    assert!(writes(&world, new).starts_with(&before));
+}

@@ -54,6 +54,20 @@ impl Group {
             .then_some(report)
     }
 
+    /// The other node on which its app's mirror is at home, if that lacks these volumes.
+    pub(in crate::peer) fn mirror_elsewhere(&self, known: &Knowledge) -> Option<NodeId> {
+        let (desired, image) = (&known.desired, self.wanted_image(&known.desired)?);
+        let lacks_them = |node: &NodeId| self.replica_on(known, node).is_none();
+        known.nodes.living_members().find(|node| {
+            *node != self.from
+                && lacks_them(&self.from)
+                && lacks_them(node)
+                && report_of(known, node, image).is_some_and(|report| {
+                    report.is_primary && !report.volumes.is_disjoint(&Self::names_on(desired, node))
+                })
+        })
+    }
+
     /// Whether a node says that it has all writes to all volumes that the tasks need.
     pub(in crate::peer) fn is_current_on(&self, known: &Knowledge, node: &NodeId) -> bool {
         self.replica_on(known, node)

@@ -117,6 +117,29 @@ impl App {
             .is_some_and(|(wanted, generation)| *generation >= wanted.generation)
     }
 
+    /// The homes on other nodes whose volumes have come here in the image, although they were about to leave it.
+    pub(super) fn strays<'a>(
+        &self,
+        desired: &'a Desired,
+        header: &Record,
+    ) -> Vec<(SlotKey, &'a VolumeHome)> {
+        let (catalog, mut leaving) = (&desired.catalog, self.listed_in(header));
+        leaving.retain(|name| {
+            !self.volumes.contains_key(name)
+                && !Group::names_on(desired, &desired.me()).contains(name)
+        });
+        let used = catalog
+            .homes()
+            .map(|(slot, home)| (catalog.data_slot(&slot), home));
+        let all = used.chain(catalog.left_homes().map(|(slot, home)| (*slot, home)));
+        all.filter(|(slot, home)| {
+            slot.1 == SLOT
+                && !home.is_released
+                && names_of(SLOT, home).any(|name| leaving.contains(&name))
+        })
+        .collect()
+    }
+
     /// The volumes that a record lists, except those that a user has restored since.
     pub(super) fn listed_in(&self, record: &Record) -> BTreeSet<String> {
         record

@@ -9,13 +9,14 @@ use crate::{
     lease::{Voters, length},
     mirror::{Duty, ImageStatus, REPLICAS, Record, Serving},
     observed::ImageReport,
-    payload::Restore,
+    payload::{Restore, VolumeHome},
     peer::{
         Knowledge, Outbox,
         knowledge::leased::{lease_key, lease_of},
-        orders::volume::{assessment::Assessment, copies, mirrors},
+        orders::volume::{assessment::Assessment, copies, group::names_of, mirrors},
         outbox::write_requests::{Takeover, WriteRequest},
     },
+    reconcile::SlotKey,
     recovery::{Home, Obstacle, Step},
     task::ServiceId,
 };
@@ -26,6 +27,9 @@ const TURN: Duration = Duration::from_secs(15);
 const FLUSH_MARGIN: Duration = Duration::from_secs(20);
 /// The time after which a takeover is written again, because the disk may have failed.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// A stale replica reads the record only to learn that it can go.
+const STALE_READS_EVERY: Duration = Duration::from_secs(20);
 
 /// All times are monotonic.
 #[derive(Debug, Default)]
@@ -51,7 +55,7 @@ pub(super) struct Image {
 
 impl Image {
     /// The latest record that this node knows.
-    fn record(&self) -> &Record {
+    pub(super) fn record(&self) -> &Record {
         std::cmp::max_by_key(
             &self.claiming.latest.record,
             &self.status.header,
@@ -110,17 +114,14 @@ impl Image {
             ),
             None => self.as_replica(known, out, name, leads),
         };
-        self.duty = Some(duty.unwrap_or_else(|| {
-            self.serving(
-                known,
-                name,
-                usage,
-                leads
-                    && (self.is_home || self.app.volumes.is_empty())
-                    && !self.is_taking_over
-                    && !self.is_donor,
-            )
-        }));
+        let may_change = leads
+            && (self.is_home || self.app.volumes.is_empty())
+            && !self.is_taking_over
+            && !self.is_donor;
+        if may_change && duty.is_none() && self.claiming.stored.exists() {
+            self.adopt_strays(known, out);
+        }
+        self.duty = Some(duty.unwrap_or_else(|| self.serving(known, name, usage, may_change)));
     }
 
     /// Whether no replica can have data that the app needs.
@@ -204,8 +205,16 @@ impl Image {
         if is_stored && self.app.volumes.is_empty() && proposal.volumes.is_empty() {
             return Some(self.removal());
         }
-        if self.is_taking_over && self.claiming.stored.exists() {
-            self.record_takeover(known, out);
+        if self.is_taking_over
+            && self.claiming.stored.exists()
+            && let Some((_, group, _)) = &self.app.copied
+        {
+            self.record_takeover(
+                known,
+                out,
+                group.from,
+                group.homes.iter().copied().collect(),
+            );
         }
         (!is_needed).then_some(Duty::Follow)
     }
@@ -245,7 +254,13 @@ impl Image {
         }
         let is_idle = !self.status.is_fed && self.status != ImageStatus::default();
         self.is_waiting |= leads || is_idle;
-        if self.is_waiting && !known.desired.is_demoted() {
+        let rests = !may_lead
+            && !self.is_current(known)
+            && self
+                .claiming
+                .read_at
+                .is_some_and(|at| known.clock.now.monotonic < at + STALE_READS_EVERY);
+        if self.is_waiting && !rests && !known.desired.is_demoted() {
             self.claiming
                 .read(known, out, name, self.reminder(known, name));
         }
@@ -302,6 +317,7 @@ impl Image {
                 .keys()
                 .all(|one| self.app.volumes.contains_key(one))
             || known.nodes.living_members().next().is_none();
+        let strays = self.app.strays(&known.desired, &self.status.header);
         Duty::Serve(Box::new(Serving {
             claim: self.claiming.claim.clone(),
             stored: self.claiming.stored.clone(),
@@ -313,7 +329,11 @@ impl Image {
                 target.map(|(_, to)| to),
             ),
             volumes: (may_change && is_sure).then(|| self.app.volumes.clone()),
-            in_use: usage.in_use.clone(),
+            in_use: strays
+                .iter()
+                .flat_map(|(slot, home)| names_of(slot.1, home))
+                .chain(usage.in_use.clone())
+                .collect(),
             restored: &self
                 .status
                 .header
@@ -331,20 +351,40 @@ impl Image {
         }))
     }
 
+    /// Volumes may be copied out only on the node where the registry has them.
+    fn adopt_strays(&mut self, known: &Knowledge, out: &mut Outbox) {
+        let strays = self.app.strays(&known.desired, &self.status.header);
+        if let Some(from) = strays.iter().find_map(|(_, home)| home.node.parse().ok()) {
+            self.record_takeover(
+                known,
+                out,
+                from,
+                strays.iter().map(|(slot, _)| *slot).collect(),
+            );
+        }
+    }
+
     /// Records this node as the home, as after the restore of a last copy.
-    fn record_takeover(&mut self, known: &Knowledge, out: &mut Outbox) {
+    fn record_takeover(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        from: NodeId,
+        homes: Vec<SlotKey>,
+    ) {
         let now = known.clock.now;
         self.is_waiting = true;
-        let Some((_, group, _)) = self
-            .app
-            .copied
-            .as_ref()
-            .filter(|_| now.monotonic >= self.writes_at)
-        else {
+        if now.monotonic < self.writes_at {
             return;
-        };
+        }
         self.writes_at = now.monotonic + WRITE_AGAIN_AFTER;
-        tracing::warn!(volumes = ?group.volumes.keys(), home = %known.desired.name_for_people(&group.from), "the node with mirrored volumes has failed: this node takes over with its replica");
+        tracing::warn!(volumes = ?self.status.header.volumes.keys(), home = %known.desired.name_for_people(&from), "this node takes mirrored volumes over from another one");
+        let former = homes
+            .iter()
+            .filter_map(|slot| known.desired.catalog.home(slot))
+            .map(VolumeHome::generation)
+            .max()
+            .unwrap_or(0);
         let numbers = self
             .leases
             .iter()
@@ -352,12 +392,11 @@ impl Image {
             .map(|hold| hold.number);
         let at = copies::millis(now.wall);
         let takeover = Takeover {
-            homes: group.homes.iter().copied().collect(),
-            from: group.from,
+            homes,
+            from,
             volumes: self.status.header.volumes.keys().cloned().collect(),
             restore: Restore {
-                generation: numbers
-                    .fold(group.generation(&known.desired).saturating_add(1), u64::max),
+                generation: numbers.fold(former.saturating_add(1), u64::max),
                 first_generation: 0,
                 taken_at: at,
                 restored_at: at,

@@ -25,13 +25,20 @@ fn volumes_of(spec: &ServiceSpec) -> impl Iterator<Item = String> {
 }
 
 impl Image {
+    /// Whether the replica has a volume that has not left the image since.
+    fn lists(&self, volume: &str) -> bool {
+        [&self.status.header, self.record()]
+            .iter()
+            .all(|record| record.volumes.contains_key(volume))
+    }
+
     /// Whether a task has the right files of a volume, and the driver leaves them alone.
     fn is_in_place(&self, volume: &str) -> bool {
         match self.app.volumes.contains_key(volume) {
             true => {
                 self.status.attached.contains(volume) && self.app.is_in(&self.status.header, volume)
             }
-            false => !self.status.header.volumes.contains_key(volume),
+            false => !self.lists(volume),
         }
     }
 
@@ -46,10 +53,7 @@ impl Image {
 
     /// Whether a task must stop using a volume.
     fn evicts(&self, volume: &str) -> bool {
-        let (is_attached, is_listed) = (
-            self.status.attached.contains(volume),
-            self.status.header.volumes.contains_key(volume),
-        );
+        let (is_attached, is_listed) = (self.status.attached.contains(volume), self.lists(volume));
         match &self.duty {
             Some(Duty::Serve(serving)) if serving.volumes.is_some() && serving.stored.exists() => {
                 !self.is_in_place(volume)
