@@ -13,6 +13,8 @@ use rustix::fs::{Advice, FallocateFlags, SeekFrom};
 use crate::{Error, header, index, needs};
 
 pub(crate) const FILE: &str = "image";
+/// While this file exists, the image may be half written: see `stage.rs`.
+pub(crate) const WHOLE_STAGE: &str = "stage.whole";
 /// The beginning of the names of folders with replicas that were set aside.
 pub(crate) const SET_ASIDE: &str = "set-aside-";
 /// Replicas are compared in pieces of this many bytes, one region at a time.
@@ -48,6 +50,7 @@ impl Image {
                 .recursive(true)
                 .mode(0o700)
                 .create(folder)?;
+            remove(&folder.join(WHOLE_STAGE))?;
             drop_header(folder)?;
             fs::write(folder.join(README.0), README.1)?;
             File::create(folder.join(FILE))?;
@@ -165,7 +168,7 @@ pub(crate) fn drop_header(folder: &Path) -> io::Result<()> {
 pub(crate) fn discard(folder: &Path, sets_aside: bool) -> io::Result<()> {
     let mut names = (1..u32::MAX).map(|number| folder.join(format!("{SET_ASIDE}{number}")));
     let aside = names.find(|path| !path.exists()).filter(|_| sets_aside);
-    for name in [FILE, header::FILE, README.0]
+    for name in [FILE, WHOLE_STAGE, header::FILE, README.0]
         .into_iter()
         .filter(|name| folder.join(name).exists())
     {
@@ -178,4 +181,12 @@ pub(crate) fn discard(folder: &Path, sets_aside: bool) -> io::Result<()> {
     // This fails while the folder has replicas that were set aside.
     let _ = fs::remove_dir(folder);
     Ok(())
+}
+
+/// Keeps the replica in this folder from ever counting again, but deletes no whole one. Its helper then exits.
+///
+/// # Errors
+/// If its files can't be moved.
+pub fn set_aside(folder: &Path) -> io::Result<()> {
+    discard(folder, header::read(folder)?.exists())
 }

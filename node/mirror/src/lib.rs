@@ -30,6 +30,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub use control::{Order, Place, Service, Status};
 pub use error::Error;
 pub use filesystem::size_for;
+pub use image::set_aside;
 pub use process::run;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -121,6 +121,7 @@ impl Helper {
                 primary.asked(Some(service), &mut status.image)
             }
             (Some(primary), _) => primary.asked(None, &mut status.image),
+            (None, _) if self.replica.is_gone() => std::process::exit(0),
             (None, _) => {
                 (status.image.header, status.image.is_fed) =
                     (self.replica.header(), self.replica.is_fed())

@@ -79,6 +79,13 @@ impl Replica {
             .is_some_and(|at| at.elapsed() < Duration::from_secs(3))
     }
 
+    /// Whether somebody else has moved or deleted the image.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.state.try_lock().is_ok_and(|state| {
+            !state.is_closed && self.header().exists() && !self.folder.join(image::FILE).exists()
+        })
+    }
+
     fn show_header(&self) -> io::Result<()> {
         let header = header::read(&self.folder)?;
         locked(&self.shown).0 = header;

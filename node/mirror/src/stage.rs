@@ -13,12 +13,11 @@ use crate::{
     Error,
     frame::{self, Kind},
     header,
-    image::{self, Image, UNFLUSHED_MAX},
+    image::{self, Image, UNFLUSHED_MAX, WHOLE_STAGE},
     needs,
 };
 
 const OPEN: &str = "stage";
-const WHOLE: &str = "stage.whole";
 
 /// Dropping it deletes its file.
 pub(crate) struct Stage {
@@ -50,7 +49,7 @@ impl Stage {
     pub(crate) fn seal(mut self, size: u64, record: &[u8]) -> io::Result<()> {
         self.file.write_all(&Kind::Commit.frame(size, record))?;
         self.file.sync_data()?;
-        fs::rename(self.folder.join(OPEN), self.folder.join(WHOLE))?;
+        fs::rename(self.folder.join(OPEN), self.folder.join(WHOLE_STAGE))?;
         File::open(&self.folder)?.sync_all()
     }
 }
@@ -64,7 +63,7 @@ impl Drop for Stage {
 
 /// Applies the whole stage, if there is one. Calls `progress` after each write.
 pub(crate) fn apply(image: &Image, mut progress: impl FnMut()) -> Result<(), Error> {
-    let (path, mut data) = (image.folder.join(WHOLE), Vec::new());
+    let (path, mut data) = (image.folder.join(WHOLE_STAGE), Vec::new());
     image::remove(&image.folder.join(OPEN))?;
     if !path.try_exists()? {
         return Ok(());

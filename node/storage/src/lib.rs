@@ -405,7 +405,7 @@ impl Shared {
 
     /// The folder with the replicas of mirrored volumes.
     fn mirrored_folder(&self) -> PathBuf {
-        self.data_dir.join("replicas")
+        self.data_dir.join(store::REPLICAS)
     }
 
     /// The folder for temporary files. The agent empties it when it starts.

@@ -53,6 +53,7 @@ pub use inactive::{is_inactive, set_active, set_inactive};
 pub use key_file::KeyFileError;
 pub use left_behind::{LEFT_BEHIND_FILE, leave_behind};
 pub use lock::{DirectoryLock, LockError};
+pub(crate) use set_aside::REPLICAS;
 pub use set_aside::{STANDING_TOKEN_FILE, WORKER_TOKEN_FILE, set_aside, set_cluster_aside};
 pub use shoal_host::disk_error::DiskError;
 pub use voter_file::{

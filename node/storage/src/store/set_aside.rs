@@ -26,6 +26,8 @@ pub const STANDING_TOKEN_FILE: &str = "standing-token";
 pub const WORKER_TOKEN_FILE: &str = "standing-worker-token";
 /// The folder in which the process runtime keeps its tasks.
 const TASKS: &str = "tasks";
+/// The folder with the replicas of mirrors. They are set aside in it, where `shoal status` finds them.
+pub(crate) const REPLICAS: &str = "replicas";
 /// Files that belong to one cluster and are useless in another.
 const OF_A_CLUSTER: [&str; 7] = [
     REGISTRY_FILE,
@@ -67,6 +69,16 @@ pub fn set_cluster_aside(data_dir: &Path, why: &str) -> Result<PathBuf, DiskErro
 fn move_away(data_dir: &Path, why: &str, names: &[&str]) -> Result<PathBuf, DiskError> {
     let folder = make_folder(data_dir)?;
     replace(&folder.join(REASON_FILE), format!("{why}\n").as_bytes())?;
+    // Another cluster may have an app with the same name.
+    for replica in fs::read_dir(data_dir.join(REPLICAS))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_dir())
+    {
+        shoal_mirror::set_aside(&replica).map_err(DiskError::on("set aside", &replica))?;
+    }
     for name in names {
         let from = data_dir.join(name);
         match fs::rename(&from, folder.join(name)) {
