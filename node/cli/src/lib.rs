@@ -29,6 +29,7 @@ mod join;
 mod leases;
 mod lock;
 mod machine;
+mod mirror;
 mod network;
 mod node;
 mod notify;

@@ -13,6 +13,7 @@ use shoal_api_types::{
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::{
+    recovery::{DataOverview, Obstacle, Step},
     spec::{Availability, ServiceSpec, zone},
     volume::{SavedVolume, short_id},
 };
@@ -60,10 +61,15 @@ impl Restore {
     }
 }
 
+/// Whether this person may give jobs to nodes.
+pub(super) async fn is_admin(session: &Session) -> Result<bool, CliError> {
+    let me: Me = session.client.get("/shoal/v1/me").await?;
+    Ok(me.grant.is_none_or(|grant| grant.role == "admin"))
+}
+
 /// Refuses people who may not give jobs to nodes, before a command shows them a part of the truth.
 pub(super) async fn check_admin(session: &Session) -> Result<(), CliError> {
-    let me: Me = session.client.get("/shoal/v1/me").await?;
-    match me.grant.is_none_or(|grant| grant.role == "admin") {
+    match is_admin(session).await? {
         true => Ok(()),
         false => Err(CliError::failed(
             "only an admin may use snapshots and backups. To see what protects your data: shoal volume ls",
@@ -331,8 +337,35 @@ fn in_start_order(mut rest: Vec<&Value>) -> Vec<&Value> {
     sorted
 }
 
+/// Only the machine that has a mirror mounted can save the data that a restore replaces.
+async fn check_mirrors(session: &Session, restores: &[Restore]) -> Result<(), CliError> {
+    let overview: DataOverview = session
+        .client
+        .find("/shoal/v1/recovery")
+        .await?
+        .unwrap_or_default();
+    let mirrored = overview
+        .copied
+        .iter()
+        .filter(|data| data.mirror.is_some() && data.step != Step::Blocked(Obstacle::NoReplica));
+    for data in mirrored {
+        let mut elsewhere = restores
+            .iter()
+            .filter(|one| one.machine.id != data.home)
+            .flat_map(Restore::names);
+        if let Some(name) = elsewhere.find(|name| data.volumes.iter().any(|one| one == name)) {
+            return Err(CliError::failed(harmless(&format!(
+                "volume {name} is mirrored, so it can be restored only where its app runs: {}. To move it: shoal volume move",
+                data.words
+            ))));
+        }
+    }
+    Ok(())
+}
+
 /// Restores the snapshots into partial copies. No service is affected.
 pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result<(), CliError> {
+    check_mirrors(session, restores).await?;
     for restore in restores {
         let names = harmless(&restore.names().join(", "));
         session.out.note(&format!(

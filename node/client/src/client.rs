@@ -82,6 +82,9 @@ impl Written {
     }
 }
 
+/// What stands before the words of an agent in an error.
+pub const REFUSAL_PREFIX: &str = "Error response from shoal: ";
+
 impl From<ErrorAnswer> for CliError {
     fn from(refusal: ErrorAnswer) -> Self {
         // The agent's text is Docker's and names Docker's commands.
@@ -91,7 +94,7 @@ impl From<ErrorAnswer> for CliError {
                  docker --host unix:///run/shoal/shoal.sock swarm init",
             );
         }
-        Self::Failed(format!("Error response from shoal: {}", refusal.message))
+        Self::Failed(format!("{REFUSAL_PREFIX}{}", refusal.message))
     }
 }
 

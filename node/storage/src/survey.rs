@@ -41,6 +41,7 @@ pub struct FoundVolume {
     /// The space that it takes, in bytes. `None`: its files can't be read, or are too many to count in time.
     pub bytes: Option<u64>,
     /// If it is an unchanged copy that a move has left: when its data was first used, in milliseconds since 1970.
+    /// For files that a mirror has outdated, that may be 0.
     pub copy_of: Option<u64>,
     /// Whether it collects the files of a move that is not complete.
     pub is_partial: bool,
@@ -137,7 +138,10 @@ pub(super) async fn here(
         found.push(FoundVolume {
             service,
             bytes: usage.map(|usage| usage.bytes),
-            copy_of: mark.filter(|_| is_unchanged).map(|mark| mark.first_used_at),
+            copy_of: mark
+                .filter(|_| is_unchanged)
+                .map(|mark| mark.first_used_at)
+                .or((volume.is_mirrored() && !volume.has_mirror_mounted()).then_some(0)),
             is_partial: partial.is_some(),
             name: volume.name,
             created_at: volume.created_at,

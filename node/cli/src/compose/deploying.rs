@@ -116,16 +116,10 @@ impl Deployment<'_> {
             changes.start_nothing();
         }
         let takes_over = self.announce_takeover(session, &planning, &plan, &existing)?;
-        let specs = Vec::from_iter(
-            plan.services
-                .iter()
-                .filter_map(|(_, json)| serde_json::from_value(json.clone()).ok()),
-        );
-        super::mirror::check(
+        crate::mirror::check(
             session,
-            &planning.cluster,
-            &planning.deployed,
-            &specs,
+            &Deployed::objects(&planning.deployed),
+            &plan.services,
             args.copies.mirror,
         )
         .await?;

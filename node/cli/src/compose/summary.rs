@@ -317,11 +317,15 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             .iter()
             .filter(|one| one.service.name == service.name)
             .map(|one| one.home.clone());
-        let mut places = Vec::from_iter(
-            homes
-                .chain(service.spec.first_home().map(|node| node.to_string()))
-                .map(|home| cluster.name_of(&home)),
-        );
+        let mut places = Vec::from_iter(homes.map(|home| cluster.name_of(&home)));
+        if places.is_empty() {
+            places.extend(
+                service
+                    .spec
+                    .first_home()
+                    .map(|node| cluster.name_of(&node.to_string())),
+            );
+        }
         if service.spec.is_per_zone() && !places.is_empty() {
             places = vec!["the machine with a zone's data".to_owned()];
         }
@@ -344,34 +348,7 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             session.out.data(format!("\n{title}:\n{}", align(&lines)))?;
         }
     }
-    if waiting.is_empty() {
-        session
-            .out
-            .line("\nNo service has data that ties it to a machine.")?;
-    }
-    let has_mirror = waiting.keys().any(|(_, _, is_mirrored)| *is_mirrored);
-    for ((node, outlook, is_mirrored), names) in waiting {
-        let names = Vec::from_iter(names).join(", ");
-        if is_mirrored {
-            session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}"))?;
-            continue;
-        }
-        let text =
-            |time: Duration| duration_text(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
-        session.out.line(&match outlook {
-  None => format!("\nIf {node} dies, these services wait for it: {names}"),
-  Some((_, None)) => format!("\nIf {node} dies, these services wait for it, or until you restore a copy (see shoal snapshot ls): {names}"),
-  Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}, plus the time to unpack a copy: {names}", text(after)),
- })?;
-        if let Some((every, _)) = outlook {
-            session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", text(every)))?;
-        }
-    }
-    if has_mirror {
-        session
-            .out
-            .line("Mirrors are experimental. `shoal status` shows when the replicas are ready.")?;
-    }
+    print_outlooks(session, waiting)?;
     if services
         .iter()
         .all(|one| !one.spec.labels.contains_key(COPIES_LABEL) && one.spec.copies().is_none())
@@ -395,6 +372,45 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
     }
     crate::recover::warn(session, &overview)?;
     warn(session, project).await
+}
+
+/// The name of a machine, the [`outlook`] of a service with data there, and whether that is mirrored.
+type Dependence = (String, Option<(Duration, Option<Duration>)>, bool);
+
+/// Says what the death of each machine means for the services that depend on it.
+fn print_outlooks(
+    session: &mut Session,
+    waiting: BTreeMap<Dependence, BTreeSet<&str>>,
+) -> Result<(), CliError> {
+    if waiting.is_empty() {
+        session
+            .out
+            .line("\nNo service has data that ties it to a machine.")?;
+    }
+    let has_mirror = waiting.keys().any(|(_, _, is_mirrored)| *is_mirrored);
+    for ((node, outlook, is_mirrored), names) in waiting {
+        let names = Vec::from_iter(names).join(", ");
+        if is_mirrored {
+            session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}"))?;
+            continue;
+        }
+        let text =
+            |time: Duration| duration_text(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+        session.out.line(&match outlook {
+            None => format!("\nIf {node} dies, these services wait for it: {names}"),
+            Some((_, None)) => format!("\nIf {node} dies, these services wait for it, or until you restore a copy (see shoal snapshot ls): {names}"),
+            Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}, plus the time to unpack a copy: {names}", text(after)),
+        })?;
+        if let Some((every, _)) = outlook {
+            session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", text(every)))?;
+        }
+    }
+    if has_mirror {
+        session
+            .out
+            .line("Mirrors are experimental. `shoal status` shows when the replicas are ready.")?;
+    }
+    Ok(())
 }
 
 /// Says what copies cost, and what they leave out.

@@ -115,6 +115,7 @@ pub(super) async fn run(
     let changes = changes.await?;
     dialects::warn_of_new_services(session, &plan.services, &existing)?;
     let is_switch = dialects::show_switch(session, &plan.services, &existing)?;
+    crate::mirror::check(session, &existing, &plan.services, false).await?;
     if args.plan {
         return forecast::show(session, changes.planned()).await;
     }

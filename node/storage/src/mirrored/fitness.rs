@@ -56,11 +56,14 @@ pub(crate) async fn check_here(shared: &Shared, size: u64) -> Result<(), CopyFai
     checked.map_err(|error| CopyFailure::lasting(format!("{}: {error}", shared.own_name())))
 }
 
-/// Checks this machine, and enough others with their links.
+/// Checks this machine, and enough others with their links, unless the data is still in its mirror.
 pub(crate) async fn check(
     shared: &Shared,
     volumes: Vec<(String, Option<String>)>,
 ) -> Result<(), CopyFailure> {
+    if volumes.iter().any(|(name, _)| shared.has_replica_of(name)) {
+        return Ok(());
+    }
     let (size, view) = (
         shoal_mirror::size_for(bytes_of(shared, volumes).await),
         shared.view.borrow().clone(),

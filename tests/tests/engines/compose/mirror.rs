@@ -33,6 +33,15 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
     write(&app, 1, "a");
     app.on(3, "fallocate -l 2G filler").ok();
     app.on(1, "c up -d --mirror").refused(&["m3: its disk has"]);
+    let stack = FILE
+        .replace("{data: }", "{data: {x-shoal: {copies: 2, mirror: true}}}")
+        .replace("IDLE", "image: app")
+        .replace("./up loads", "data");
+    app.on(
+        1,
+        &format!("shoal stack deploy --resolve-image never -c - other <<'END'\n{stack}\nEND"),
+    )
+    .refused(&["m3: its disk has"]);
     app.on(3, "rm filler; ! shoal config inspect safe.copies")
         .ok();
     app.sh("c up -d --mirror");
@@ -79,6 +88,12 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
     app.sh("shoal volume move safe_db 1 m1");
     app.soon("cat 'up loads/f'", "abcd");
     app.soon(READ, "abcdabcd");
+    app.on(1, "shoal snapshot restore --node m2 $(cat id)")
+        .refused(&["is mirrored", "on m1"]);
+    app.soon(
+        "shoal volume ls --format '{{.State}}' | sort -u | xargs",
+        "mirrored on 3 of 3 disks outdated copy",
+    );
     app.sh("c up -d --no-mirror");
     app.soon(READ, "abcdabcd");
     for machine in 1..=3 {
@@ -91,5 +106,12 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
 
     app.sh("c up -d --mirror");
     write(&app, 1, "e");
+    wait_for_disks(&app, 1, 3);
+    lab.docker(3, &["swarm", "leave", "--force"]).ok();
+    app.soon_on(
+        3,
+        "cd /var/lib/shoal/replicas/safe; ls; ls */image",
+        "set-aside-1\nset-aside-1/image",
+    );
     assert_eq!(app.sh("c down >&2; cat 'up loads/f' /var/lib/docker/volumes/safe_data/_data/f; ! mountpoint -q 'up loads'"), "abcdeabcde");
 }

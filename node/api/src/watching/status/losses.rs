@@ -118,7 +118,11 @@ impl Death<'_> {
                     .spec;
                 let mirror = app.mirrors.get(volume.name.as_str());
                 if mirror.is_some_and(|mirror| !mirror.replicas.is_empty()) {
-                    return Some(Loss::TakeOver);
+                    return Some(if self.has_majority {
+                        Loss::TakeOver
+                    } else {
+                        Loss::Majority
+                    });
                 }
                 let Some((settings, newest)) = spec
                     .copies()
