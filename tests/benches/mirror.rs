@@ -90,6 +90,11 @@ fn slow_down(lab: &Lab, machine: usize) -> Mounted {
     Mounted(path)
 }
 
+/// In KiB.
+fn heaps_of_agents(lab: &Lab) -> [u64; 3] {
+    [1, 2, 3].map(|machine| on(lab, machine, "awk '/^RssAnon/ { print $2 }' /proc/$(pgrep -o --ns $$ --nslist net -f '^[^ ]*shoal agent')/status").parse().unwrap())
+}
+
 fn main() {
     let Some(lab) = Lab::up_with(3, "LAB_DISKS", "8G") else {
         return;
@@ -112,9 +117,15 @@ fn main() {
         &lab,
         1,
         &format!(
-            "cd /srv; cp {:?} compose.yaml; PORT=5001 shoal compose -p plain up --wait; PORT=5002 shoal compose -p mirrored up --wait --mirror",
+            "cd /srv; cp {:?} compose.yaml; PORT=5001 shoal compose -p plain up --wait",
             lab.file("app.yaml", APP)
         ),
+    );
+    let (before, mut growth) = (heaps_of_agents(&lab), 0);
+    on(
+        &lab,
+        1,
+        "cd /srv; PORT=5002 shoal compose -p mirrored up --wait --mirror",
     );
     let pgbench = |port: u16, options: &str| {
         on(
@@ -128,7 +139,7 @@ fn main() {
     };
     let is_whole = || on(&lab, 1, "shoal status || true").contains("mirrored on 3 of 3");
     println!(
-        "| scale | plain, per second | mirrored | ratio: median (range) | memory of the largest helper |\n|---|---|---|---|---|"
+        "| scale | plain, per second | mirrored | ratio: median (range) | memory of the largest helper | largest growth of an agent |\n|---|---|---|---|---|---|"
     );
     for scale in SCALES {
         let _ = [5_001, 5_002].map(|port| pgbench(port, &format!("-iq -s {scale}")));
@@ -139,6 +150,9 @@ fn main() {
             let [plain, mirrored] =
                 [5_001, 5_002].map(|port| pgbench(port, "-nN -c 4 -T 8").parse::<f64>().unwrap());
             assert!(is_whole(), "a replica was dropped");
+            for (now, before) in heaps_of_agents(&lab).into_iter().zip(before) {
+                growth = now.saturating_sub(before).max(growth);
+            }
             (mirrored / plain, plain, mirrored)
         }));
         rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
@@ -156,10 +170,11 @@ fn main() {
             rounds[ROUNDS / 2],
         );
         println!(
-            "| {scale} | {plain:.0} | {mirrored:.0} | {ratio:.2} ({:.2} to {:.2}) | {} MiB |",
+            "| {scale} | {plain:.0} | {mirrored:.0} | {ratio:.2} ({:.2} to {:.2}) | {} MiB | {} MiB |",
             rounds[0].0,
             rounds[ROUNDS - 1].0,
-            peak >> 10
+            peak.div_ceil(1 << 10),
+            growth.div_ceil(1 << 10)
         );
     }
 }

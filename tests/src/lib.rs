@@ -37,7 +37,7 @@ pub use difference::Differences;
 pub use disk::SmallDisk;
 pub use http::Api;
 pub use lab::{LAB_IMAGE, Lab};
-pub use load::{Failure, Load, get, page};
+pub use load::{Failure, Load, get, page, page_within};
 pub use network_namespace::in_network_of;
 pub use node::Node;
 pub use observe::{Running, Task, Usage};

@@ -120,9 +120,17 @@ pub fn get(address: SocketAddr) -> Result<String, String> {
 /// # Errors
 /// If the server does not respond for five seconds, or the status is not 200.
 pub fn page(address: SocketAddr, path: &str) -> Result<String, String> {
+    page_within(PATIENCE, address, path)
+}
+
+/// Like [`page`], for a server that may be silent for this long.
+///
+/// # Errors
+/// The same.
+pub fn page_within(patience: Duration, address: SocketAddr, path: &str) -> Result<String, String> {
     let said = |error: std::io::Error| format!("{address}: {error}");
     let mut stream = TcpStream::connect_timeout(&address, PATIENCE).map_err(said)?;
-    stream.set_read_timeout(Some(PATIENCE)).map_err(said)?;
+    stream.set_read_timeout(Some(patience)).map_err(said)?;
     stream
         .write_all(format!("GET {path} HTTP/1.0\r\nHost: web\r\n\r\n").as_bytes())
         .map_err(said)?;

@@ -8,16 +8,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use shoal_tests::{page, within};
+use shoal_tests::{page_within, within};
 
 const WRITE_EVERY: Duration = Duration::from_millis(500);
 
 /// A longer time without an acknowledged write is an outage.
 const GAP: Duration = Duration::from_secs(2);
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(900);
 
 pub(crate) struct Ledger {
     app: SocketAddr,
+    /// The factor for the pace of writes, for gaps and for answers.
+    stretch: u32,
     /// When each write was acknowledged.
     written: Arc<Mutex<BTreeMap<u64, Instant>>>,
     /// The writes that earlier events have lost.
@@ -33,24 +36,30 @@ pub(crate) struct Balance {
 
 impl Ledger {
     /// No write waits for an earlier one.
-    pub(crate) fn start(app: SocketAddr) -> Self {
+    pub(crate) fn start(app: SocketAddr, stretch: u32) -> Self {
         let written = Arc::<Mutex<BTreeMap<_, _>>>::default();
         let shared = written.clone();
         thread::spawn(move || {
-            for id in 1.. {
+            // The app may have the rows of an earlier run.
+            for id in jiff::Timestamp::now().as_second().unsigned_abs() % 1_000_000_000.. {
                 let written = shared.clone();
                 thread::spawn(move || {
-                    if page(app, &format!("/cgi-bin/write?{id}"))
-                        .is_ok_and(|answer| answer == "stored")
+                    if page_within(
+                        ANSWER_TIME_MAX * stretch,
+                        app,
+                        &format!("/cgi-bin/write?{id}"),
+                    )
+                    .is_ok_and(|answer| answer == "stored")
                     {
                         written.lock().unwrap().insert(id, Instant::now());
                     }
                 });
-                thread::sleep(WRITE_EVERY);
+                thread::sleep(WRITE_EVERY * stretch);
             }
         });
         Self {
             app,
+            stretch,
             written,
             lost: BTreeSet::new(),
         }
@@ -80,7 +89,7 @@ impl Ledger {
         self.wait_for_writes();
         let written = BTreeSet::from_iter(self.written.lock().unwrap().keys().copied());
         let [rows, uploads]: [BTreeSet<u64>; 2] = within(PATIENCE, "the app's lists", || {
-            let lists = page(self.app, "/cgi-bin/list")?;
+            let lists = page_within(ANSWER_TIME_MAX * self.stretch, self.app, "/cgi-bin/list")?;
             let (rows, uploads) = lists.split_once('/').ok_or(&lists)?;
             Ok([rows, uploads].map(|list| list.lines().map(|id| id.parse().unwrap()).collect()))
         });
@@ -90,7 +99,7 @@ impl Ledger {
             outage: times
                 .windows(2)
                 .map(|pair| pair[1] - pair[0])
-                .filter(|gap| *gap > GAP)
+                .filter(|gap| *gap > GAP * self.stretch)
                 .sum(),
             lost: (&self.lost - &earlier).len(),
             unmatched: (&rows - &uploads).len() + (&(&uploads & &written) - &rows).len(),

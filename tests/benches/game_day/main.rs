@@ -3,6 +3,7 @@
 //!
 //! `cargo bench -p shoal-tests --bench game_day [-- WORD...]` runs the events with one of these words in their names.
 //! With `--mirror` among the words, the app gets that option instead, and the day begins with ten power cuts.
+//! `--emulated=PACKAGE` runs only the events, on the machines of `tests/machines`. Give the full path of a `.deb` file.
 
 #![allow(
     clippy::print_stdout,
@@ -10,18 +11,22 @@
     reason = "a benchmark prints its results, and fails by panicking"
 )]
 
+mod emulated;
 mod ledger;
+mod site;
 
 use std::{
+    path::PathBuf,
     process::Command,
     thread,
     time::{Duration, Instant},
 };
 
+use emulated::Emulated;
 use ledger::Ledger;
 use shoal_tests::{Lab, within};
+use site::{ALL, Act, Site, with_all};
 
-const ALL: [usize; 3] = [1, 2, 3];
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/game_day");
 const PATIENCE: Duration = Duration::from_secs(900);
 
@@ -30,74 +35,79 @@ type Event = (&'static str, fn(&mut Day, [usize; 3]));
 
 const EVENTS: [Event; 11] = [
     ("power cut, 55 s after a copy", |day, [home, ..]| {
-        day.switch_off("kill", home)
+        day.switch_off(Act::CutPower, home)
     }),
     ("that machine returns", |day, _| {
         day.switch_all_on();
-        wait(30);
+        day.wait(30);
     }),
     ("reboot, which takes 90 s", |day, [home, ..]| {
-        day.lab.run(&["halt", &home.to_string(), "rebooting"]).ok();
-        wait(90);
-        day.boot(home);
+        day.site.act(Act::BeginReboot, home);
+        day.wait(90);
+        day.site.act(Act::Boot, home);
     }),
-    ("shutdown", |day, [home, ..]| day.switch_off("halt", home)),
+    ("shutdown", |day, [home, ..]| {
+        day.switch_off(Act::ShutDown, home)
+    }),
     (
         "blackout; the data's machine boots last, after 120 s",
         |day, [home, second, third]| {
-            day.at_once("kill");
+            with_all(|machine| day.site.act(Act::CutPower, machine));
             for (seconds, machine) in [(10, second), (10, third), (100, home)] {
-                wait(seconds);
-                day.boot(machine);
+                day.wait(seconds);
+                day.site.act(Act::Boot, machine);
             }
         },
     ),
     (
         "switch off for 90 s, and the data's port for 120 s",
         |day, [home, second, third]| {
-            day.at_once("cut");
+            with_all(|machine| day.site.act(Act::Unplug, machine));
             for (seconds, machine) in [(90, second), (0, third), (30, home)] {
-                wait(seconds);
-                day.tell("mend", machine);
+                day.wait(seconds);
+                day.site.act(Act::PlugIn, machine);
             }
         },
     ),
     (
         "the two other machines dead; a person acts after 30 s",
         |day, [home, second, third]| {
-            day.switch_off("kill", second);
-            day.switch_off("kill", third);
-            wait(30);
+            day.switch_off(Act::CutPower, second);
+            day.switch_off(Act::CutPower, third);
+            day.wait(30);
             day.by_person(home, "shoal recover shop --force");
         },
     ),
     ("engine dead", |day, [home, ..]| {
-        day.tell("stop", home);
+        day.site.act(Act::StopEngine, home);
         day.wait_until_left(home);
-        day.tell("restart", home);
+        day.site.act(Act::StartEngine, home);
     }),
     ("disk full", |day, [home, ..]| {
-        day.on(home, "! cat /dev/zero >/srv/filler");
+        day.on(
+            home,
+            "fallocate -l 9G /srv/filler || ! cat /dev/zero >>/srv/filler",
+        );
         day.wait_until_left(home);
         day.on(home, "rm /srv/filler");
     }),
     ("disk read-only", |day, [home, ..]| {
-        day.tell("spoil", home);
+        day.site.act(Act::SpoilDisk, home);
         day.wait_until_left(home);
-        day.switch_off("halt", home);
+        day.switch_off(Act::ShutDown, home);
     }),
     (
         "an update deletes rows; a person undoes it after 20 s",
         |day, _| {
             day.on(1, "VERSION=2 shoal compose -f /srv/compose.yaml up -d");
-            wait(20);
+            day.wait(20);
             day.by_person(2, "shoal compose -p shop undo");
         },
     ),
 ];
 
 struct Day {
-    lab: Lab,
+    site: Box<dyn Site>,
     ledger: Ledger,
     off: Vec<usize>,
     /// What a person has typed in this event.
@@ -105,44 +115,48 @@ struct Day {
     is_mirrored: bool,
 }
 
-fn wait(seconds: u64) {
-    thread::sleep(Duration::from_secs(seconds));
-}
-
 impl Day {
-    fn begin(is_mirrored: bool) -> Option<Self> {
-        let (disks, option) = if is_mirrored {
-            ("4G", "--mirror")
+    fn begin(site: Box<dyn Site>, is_mirrored: bool) -> Self {
+        let option = if is_mirrored {
+            "--mirror"
         } else {
-            ("2G", "--copies 2")
+            "--copies 2"
         };
-        let lab = Lab::up_with(3, "LAB_DISKS", disks)?;
-        let (image, address) = (lab.file("shop.tar", ""), lab.address(200));
+        let (image, address) = (tempfile::NamedTempFile::new().unwrap(), site.free_address());
         assert!(
             Command::new(format!("{FOLDER}/image"))
-                .arg(&image)
+                .arg(image.path())
                 .status()
                 .unwrap()
                 .success()
         );
-        lab.run(&["import", "shop:1", image.to_str()?]).ok();
-        let day = Self {
-            lab,
-            ledger: Ledger::start(format!("{address}:8080").parse().ok()?),
+        site.import("shop:1", image.path());
+        let file = include_str!("compose.yaml");
+        site.shell(1, &format!("cd /srv; cat >compose.yaml <<'END'\n{file}END\nshoal address add {address}; shoal compose up -d {option}")).ok();
+        let ledger = Ledger::start((address, 8080).into(), site.sluggishness());
+        ledger.wait_for_writes();
+        Self {
+            site,
+            ledger,
             off: Vec::new(),
             typed: None,
             is_mirrored,
-        };
-        day.on(1, &format!("cd /srv; cp {FOLDER}/compose.yaml .; shoal address add {address}; shoal compose up -d {option}"));
-        day.ledger.wait_for_writes();
-        Some(day)
+        }
+    }
+
+    /// Waits by the machines' clocks.
+    fn wait(&self, seconds: u64) {
+        thread::sleep(Duration::from_secs(seconds) * self.site.slowdown());
+    }
+
+    fn until(&self, what: &str, look: impl Fn() -> Result<(), String>) {
+        within(PATIENCE, what, || {
+            look().inspect_err(|_| thread::sleep(Duration::from_secs(1) * self.site.sluggishness()))
+        });
     }
 
     fn on(&self, machine: usize, script: &str) -> String {
-        self.lab
-            .run(&["run", &machine.to_string(), "sh", "-ec", script])
-            .ok()
-            .to_owned()
+        self.site.shell(machine, script).ok().to_owned()
     }
 
     fn by_person(&mut self, machine: usize, command: &str) {
@@ -150,42 +164,45 @@ impl Day {
         self.typed = Some(format!("`{command}`"));
     }
 
-    fn tell(&self, command: &str, machine: usize) {
-        self.lab.run(&[command, &machine.to_string()]).ok();
-    }
-
-    fn at_once(&self, command: &str) {
-        thread::scope(|scope| {
-            for machine in ALL {
-                scope.spawn(move || self.tell(command, machine));
-            }
-        });
-    }
-
-    fn switch_off(&mut self, command: &str, machine: usize) {
-        self.tell(command, machine);
+    fn switch_off(&mut self, how: Act, machine: usize) {
+        self.site.act(how, machine);
         self.off.push(machine);
-    }
-
-    fn boot(&self, machine: usize) {
-        self.tell("mend", machine);
-        self.tell("boot", machine);
     }
 
     fn switch_all_on(&mut self) {
         for machine in std::mem::take(&mut self.off) {
-            self.boot(machine);
+            self.site.act(Act::Boot, machine);
         }
-        self.lab.wait_for_voters();
+        for machine in ALL {
+            self.until("three voters", || {
+                let said = self.site.shell(machine, "shoal voters ls");
+                (said.out.matches(" yes ").count() == 3 && said.err.is_empty())
+                    .then_some(())
+                    .ok_or(format!("{said:?}"))
+            });
+        }
     }
 
     /// The machine with the database, and the times of its copies in seconds since 1970.
     fn data(&self) -> (usize, Vec<i64>) {
         let machine = ALL
             .into_iter()
-            .find(|machine| !self.off.contains(machine))
+            .find(|machine| {
+                !self.off.contains(machine)
+                    && self
+                        .site
+                        .shell(*machine, "test -S /run/shoal/shoal.sock")
+                        .status
+                        == 0
+            })
             .unwrap();
-        let (_, protection) = self.lab.ask(machine, "GET", "/shoal/v1/protection", None);
+        let protection: serde_json::Value = self
+            .on(
+                machine,
+                "curl -sSf --unix-socket /run/shoal/shoal.sock http://shoal/shoal/v1/protection",
+            )
+            .parse()
+            .unwrap();
         let volume = protection["Volumes"]
             .as_array()
             .unwrap()
@@ -198,14 +215,18 @@ impl Day {
             .iter()
             .filter_map(|copy| copy["TakenAt"].as_i64());
         (
-            volume["Node"].as_str().unwrap()[1..].parse().unwrap(),
+            volume["Node"]
+                .as_str()
+                .unwrap()
+                .trim_start_matches(|c: char| !c.is_numeric())
+                .parse()
+                .unwrap(),
             times.collect(),
         )
     }
 
     fn wait_until_left(&self, home: usize) {
-        within(PATIENCE, "the data leaves", || {
-            wait(1);
+        self.until("the data leaves", || {
             (self.data().0 != home)
                 .then_some(())
                 .ok_or_else(String::new)
@@ -215,9 +236,11 @@ impl Day {
 
     /// Waits until there are two copies that lack the writes of so many seconds, or a few more.
     fn wait_for_copies(&self, ages: std::ops::Range<i64>) {
-        within(PATIENCE, "two copies", || {
-            wait(1);
-            let (times, now) = (self.data().1, jiff::Timestamp::now().as_second());
+        self.until("two copies", || {
+            let (times, now) = (
+                self.data().1,
+                self.on(1, "date +%s").parse::<i64>().unwrap(),
+            );
             (times.len() == 2 && times.iter().all(|at| ages.contains(&(now - at))))
                 .then_some(())
                 .ok_or(format!("{times:?}"))
@@ -229,8 +252,7 @@ impl Day {
         if !self.is_mirrored {
             return self.wait_for_copies(ages);
         }
-        within(PATIENCE, "three replicas", || {
-            wait(1);
+        self.until("three replicas", || {
             let status = self.on(1, "shoal status || true");
             status
                 .contains("mirrored on 3 of 3")
@@ -238,7 +260,7 @@ impl Day {
                 .ok_or(status)
         });
         // A voter that has just booted grants no lease.
-        wait(10);
+        self.wait(10);
     }
 
     fn print_power_cuts(&mut self) {
@@ -246,7 +268,7 @@ impl Day {
         for _ in 0..10 {
             self.wait_for_protection(0..60);
             let (home, began) = (self.data().0, Instant::now());
-            self.switch_off("kill", home);
+            self.switch_off(Act::CutPower, home);
             let balance = self.ledger.balance(began);
             outages.push(balance.outage);
             lost += balance.lost + balance.unmatched;
@@ -262,7 +284,7 @@ impl Day {
     fn print_pauses(&self) {
         const SECONDS: u32 = 180;
         // The first two copies come sooner than the later ones.
-        wait(60);
+        self.wait(60);
         self.wait_for_copies(10..40);
         let events = self.on(1, &format!(
             "docker -H $ENGINE events --until $(($(date +%s) + {SECONDS})) -f event=pause -f event=unpause -f label=com.docker.swarm.service.name=shop_db --format '{{{{.TimeNano}}}}'"
@@ -288,13 +310,21 @@ fn main() {
             .filter(|word| !word.starts_with('-')),
     );
     let is_wanted = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word));
-    let Some(mut day) = Day::begin(std::env::args().any(|word| word == "--mirror")) else {
+    let is_mirrored = std::env::args().any(|word| word == "--mirror");
+    let package =
+        std::env::args().find_map(|word| word.strip_prefix("--emulated=").map(PathBuf::from));
+    let site: Box<dyn Site> = if let Some(package) = &package {
+        Box::new(Emulated::up(package))
+    } else if let Some(lab) = Lab::up_with(3, "LAB_DISKS", if is_mirrored { "4G" } else { "2G" }) {
+        Box::new(lab)
+    } else {
         return;
     };
-    if day.is_mirrored && is_wanted("ten") {
-        day.print_power_cuts();
-    } else if is_wanted("pauses") {
-        day.print_pauses();
+    let mut day = Day::begin(site, is_mirrored);
+    match package {
+        None if is_mirrored && is_wanted("ten") => day.print_power_cuts(),
+        None if is_wanted("pauses") => day.print_pauses(),
+        _ => {}
     }
     println!(
         "| event | outage | lost writes | rows and uploads | data | a person typed |\n|---|---|---|---|---|---|"
@@ -327,7 +357,7 @@ fn main() {
         let typed = day.typed.take().unwrap_or("nothing".to_owned());
         println!(
             "| {name} | {:.0} s | {} | {matching} | {place} | {typed} |",
-            balance.outage.as_secs_f64(),
+            (balance.outage / day.site.slowdown()).as_secs_f64(),
             balance.lost
         );
     }
