@@ -3,7 +3,7 @@
 //!
 //! Why: a mirror promises just that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_scheduler::{
     mirror::{REPLICAS, Record},
@@ -17,8 +17,8 @@ use crate::{World, audit::Exemption};
 pub(super) struct Mirrored {
     /// The flushed writes of each volume, with the header of their primary.
     flushed: BTreeMap<String, (Record, Vec<TaskId>)>,
-    /// Whether a disk was set back since the last such write. Its voter may have forgotten the record.
-    is_set_back: bool,
+    /// The volumes that have had no such write since a disk was set back. Its voter may have forgotten the record.
+    set_back: BTreeSet<String>,
 }
 
 impl Checker for Mirrored {
@@ -27,7 +27,9 @@ impl Checker for Mirrored {
     }
 
     fn heard(&mut self, _: &World, happening: &Happening) {
-        self.is_set_back |= matches!(happening, Happening::DiskSetBack { .. });
+        if let Happening::DiskSetBack { .. } = happening {
+            self.set_back = self.flushed.keys().cloned().collect();
+        }
     }
 
     fn after_event(&mut self, world: &World, index: usize) -> Result<(), String> {
@@ -50,7 +52,7 @@ impl Checker for Mirrored {
             if !is_right
                 && !world
                     .audit
-                    .exempts(Exemption::HomeForgotten, self.is_set_back)
+                    .exempts(Exemption::HomeForgotten, self.set_back.contains(volume))
             {
                 return Err(format!(
                     "n{} has {} writes to {volume}, which don't continue the {} flushed ones",
@@ -60,7 +62,9 @@ impl Checker for Mirrored {
                 ));
             }
             if !is_deposed {
-                self.is_set_back &= writes == flushed;
+                if writes != flushed {
+                    self.set_back.remove(volume);
+                }
                 (*before, *flushed) = (header.clone(), writes.clone());
             }
         }
