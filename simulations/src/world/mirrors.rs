@@ -325,13 +325,16 @@ impl World {
                     [(name.clone(), hidden)].into(),
                 );
             }
-            if let Some(volume) = wanted.get(&name) {
-                machine.volumes.entry(name.clone()).or_insert_with(|| {
-                    Arc::new(ServiceSpec {
-                        name: volume.saved.volume.service.clone(),
-                        ..ServiceSpec::default()
-                    })
-                });
+            let service = wanted
+                .get(&name)
+                .map(|one| one.saved.volume.service.clone());
+            machine.volumes.entry(name.clone()).or_insert_with(|| {
+                Arc::new(ServiceSpec {
+                    name: service.unwrap_or_default(),
+                    ..ServiceSpec::default()
+                })
+            });
+            if wanted.contains_key(&name) {
                 self.helper(index, image).attached.insert(name);
             } else {
                 self.helper(index, image).attached.remove(&name);
