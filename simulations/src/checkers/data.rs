@@ -50,6 +50,8 @@ pub(super) struct Data {
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When each machine last lost entries.
     forgot_at: BTreeMap<usize, Duration>,
+    /// The volumes whose replica on a machine was replaced by an old image of its disk, since it last wrote to them.
+    erased: BTreeSet<(usize, String)>,
     /// The volumes that machines have got from a node that a person had removed, and so given up.
     rescued: BTreeSet<(usize, String)>,
     looks_at: Duration,
@@ -74,6 +76,14 @@ impl Checker for Data {
     fn heard(&mut self, world: &World, happening: &Happening) {
         if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
             self.forgot_at.insert(*machine, world.now());
+        }
+        if let Happening::DiskSetBack { machine } = happening {
+            let mirrored = world.machines[*machine]
+                .contents
+                .iter()
+                .filter(|(_, data)| data.origin == Origin::Mirrored);
+            self.erased
+                .extend(mirrored.map(|(volume, _)| (*machine, volume.clone())));
         }
     }
 
@@ -238,6 +248,11 @@ impl Data {
             .map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
                 last.is_first
             });
+        let is_erased = self
+            .latest
+            .get(&key)
+            .is_some_and(|last| self.erased.contains(&(last.machine, volume.to_owned())));
+        self.erased.remove(&(machine, volume.to_owned()));
         let restored_at = self.restored_at.remove(&(machine, volume.to_owned()));
         let Some(mut last) = self.latest.insert(
             key.clone(),
@@ -300,7 +315,8 @@ impl Data {
                 new.since = last.since;
             }
             last.restorer = (may_restore && !is_forgotten).then(|| own.id());
-            self.replaced.push((volume.to_owned(), last));
+            self.replaced
+                .extend((!is_erased).then(|| (volume.to_owned(), last)));
             return Ok(());
         }
         let how = if is_second {
