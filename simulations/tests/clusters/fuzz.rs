@@ -385,3 +385,9 @@ fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
 fn stale_replicas_wait_quietly() {
     assert_eq!(fuzz::run(204_947).violation, None);
 }
+
+/// It is demoted while it stores a record.
+#[test]
+fn a_demoted_primary_stops_asking_the_voters() {
+    assert_eq!(fuzz::run(208_058).violation, None);
+}

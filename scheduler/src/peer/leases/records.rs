@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     gossip::{Answer, Query, open_message, seal_message},
-    lease::{Reply, Request, VoterAnswer, VoterQuestion},
+    lease::{Reply, Request, VoterAnswer, VoterQuestion, Voters},
     mirror::{Archive, RecordAnswer, RecordQuestion, Records},
     peer::{
         Effect, Knowledge, Outbox, Ticket,
@@ -31,6 +31,11 @@ pub(super) struct Recording {
     pub(super) asks_at: Option<Duration>,
 }
 
+/// Voters refuse the questions of a worker, unless it is one of them and must still hand its records over.
+fn is_handing_over(voters: &Voters, node: &NodeId) -> bool {
+    !voters.votes_alone() && voters.nodes().contains(node)
+}
+
 impl Leases {
     /// Asks the questions that are due.
     pub(super) fn poll_records(
@@ -49,6 +54,9 @@ impl Leases {
             },
         ) = (known.clock.now.boot, &mut self.recording);
         let (last, mut questions) = (asks_at.take().filter(|at| now < *at), Vec::new());
+        if known.desired.is_demoted() && !is_handing_over(voters, &known.me()) {
+            return;
+        }
         let all = known
             .leased
             .exchanges
@@ -90,12 +98,11 @@ impl Leases {
         (from, ticket): (NodeId, Option<Ticket>),
         records: RecordQuestion,
     ) -> Option<Answer> {
-        // A voter that was demoted must still hand its records over.
         let is_trusted = self.scope.trusts(&known.desired, &from)
             || self
                 .holder
                 .voters()
-                .is_some_and(|voters| !voters.votes_alone() && voters.nodes().contains(&from));
+                .is_some_and(|voters| is_handing_over(voters, &from));
         if !is_trusted
             || self.waiting.len() >= WAITING_MAX
             || !self.may_vote(&known.leased, &known.life)
