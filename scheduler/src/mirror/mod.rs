@@ -18,7 +18,8 @@
 //! A replica without a primary gives the voters its header, which only makes that rule stricter.
 //!
 //! A user can go on without a current replica: by restoring a snapshot, or by starting new voters. The record then notes a
-//! fork, and replicas of the abandoned history are set aside instead of overwritten.
+//! fork, and replicas of the abandoned history are set aside instead of overwritten. So are replicas whose records
+//! all reachable voters have forgotten.
 
 mod archive;
 mod driver;

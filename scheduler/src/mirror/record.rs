@@ -88,9 +88,11 @@ pub struct Record {
     pub volumes: BTreeMap<String, u64>,
     /// Records between such a stamp and such a term belong to an abandoned history.
     forks: Vec<(Stamp, Term)>,
+    /// The last records of the latest earlier terms that this one continues, the oldest first.
+    ancestors: Vec<Stamp>,
 }
 
-numbered!(Record { 1 stamp, 2 primary, 3 current, 4 volumes, 5 forks });
+numbered!(Record { 1 stamp, 2 primary, 3 current, 4 volumes, 5 forks, 6 ancestors });
 
 impl Record {
     /// Whether this is more than the default.
@@ -110,10 +112,24 @@ impl Record {
     #[must_use]
     pub fn abandons(&self, header: &Self) -> bool {
         !header.volumes.is_empty()
-            && self
-                .forks
-                .iter()
-                .any(|(after, before)| *after < header.stamp && header.stamp.term < *before)
+            && (self.has_skipped(header.stamp)
+                || self
+                    .forks
+                    .iter()
+                    .any(|(after, before)| *after < header.stamp && header.stamp.term < *before))
+    }
+
+    /// Whether this history has gone on from an earlier record, which only voters with old images of their disks allow.
+    fn has_skipped(&self, stamp: Stamp) -> bool {
+        /// A failing primary makes fewer records than this that its successor lacks.
+        const UNDELIVERED_MAX: u64 = 16;
+        let before = self.ancestors.iter().rfind(|one| one.term <= stamp.term);
+        stamp.term < self.stamp.term
+            && before.is_some_and(|last| match last.term == stamp.term {
+                true => stamp.count.saturating_sub(last.count) > UNDELIVERED_MAX,
+                // A term that the voters never stored has only its first record.
+                false => stamp.count > 0,
+            })
     }
 }
 
@@ -168,6 +184,10 @@ impl Claim {
 
 fn first_record(me: NodeId, term: Term, before: &Record, fork: Option<Stamp>) -> Record {
     const FORKS_MAX: usize = 8;
+    const ANCESTORS_MAX: usize = 16;
+    let mut ancestors = before.ancestors.clone();
+    ancestors.push(before.stamp);
+    ancestors.drain(..ancestors.len().saturating_sub(ANCESTORS_MAX));
     let mut forks = before.forks.clone();
     forks.extend(fork.map(|after| (after, term)));
     if forks.len() > FORKS_MAX {
@@ -180,6 +200,7 @@ fn first_record(me: NodeId, term: Term, before: &Record, fork: Option<Stamp>) ->
         current: [me].into(),
         volumes: before.volumes.clone(),
         forks,
+        ancestors,
     }
 }
 

@@ -57,3 +57,26 @@ fn only_replicas_of_an_abandoned_history_are_set_aside() {
                 .first;
     }
 }
+
+#[test]
+fn replicas_whose_records_the_voters_have_forgotten_are_set_aside() {
+    let mut roster = roster();
+    let old = roster.latest().clone();
+    let claim = |node, nonce| {
+        Claim::continuing(
+            node,
+            old.stamp.term.next(&Voters::default(), nonce),
+            &old,
+            &old,
+        )
+        .unwrap()
+    };
+    let (mut rival, from_old_disk) = (Roster::new(&claim(A, 2)), claim(B, 3).first);
+    for (roster, renewals) in [(&mut roster, 17), (&mut rival, 1)] {
+        for _ in 0..renewals {
+            assert!(!from_old_disk.abandons(roster.latest()));
+            roster.renew();
+        }
+        assert!(from_old_disk.abandons(roster.latest()));
+    }
+}

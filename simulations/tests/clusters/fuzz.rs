@@ -391,3 +391,9 @@ fn stale_replicas_wait_quietly() {
 fn a_demoted_primary_stops_asking_the_voters() {
     assert_eq!(fuzz::run(208_058).violation, None);
 }
+
+/// The only voter boots from an old image of its disk, and runs the app until a later replica returns.
+#[test]
+fn a_replica_of_a_forgotten_term_is_set_aside() {
+    assert_eq!(fuzz::run(207_808).violation, None);
+}
