@@ -235,6 +235,8 @@ fn release(
 fn patience_with(situation: &Situation<'_>, spec: &ServiceSpec, other: &Elsewhere) -> Duration {
     match other.is_wanted {
         true => situation.yields.patience(),
+        // A machine with a dead disk never reports the end. Its task can reach the mirror no more.
+        false if spec.mirror().is_some() => Duration::ZERO,
         false => spec.container().stop_grace().saturating_add(STOP_MARGIN),
     }
 }

@@ -24,7 +24,8 @@ use crate::{
     task::{ServiceId, Slot, TaskId},
 };
 
-/// After its grace period, a task may take this much longer to stop.
+/// After its grace period, a task may take this much longer to stop. One with a mirror is left to its fence at once,
+/// because a replica may be waiting for its lease.
 const STOP_MARGIN: Duration = Duration::from_secs(60);
 
 /// A task of a singleton that has not ended.
@@ -67,7 +68,7 @@ impl Singleton {
             return false;
         }
         let since = *self.stopping_since.get_or_insert(now);
-        let is_late = now >= since.saturating_add(self.grace).saturating_add(STOP_MARGIN);
+        let is_late = now >= since.saturating_add(self.grace);
         self.is_left_to_fence |= has_lost_engine && self.is_container;
         is_late || self.is_left_to_fence
     }
@@ -117,7 +118,10 @@ impl Running {
                 is_adopted,
                 until: None,
                 gap: LeaseGap::default(),
-                grace: spec.container().stop_grace(),
+                grace: spec
+                    .container()
+                    .stop_grace()
+                    .saturating_add(spec.mirror().map_or(STOP_MARGIN, |_| Duration::ZERO)),
                 stopping_since: None,
                 is_container: !spec.container().is_process(),
                 is_left_to_fence: false,

@@ -25,8 +25,20 @@ pub(super) fn state_of(known: &Knowledge, group: &Group) -> Option<MirrorState> 
     let mut replicas = Vec::from_iter(nodes.map(|node| harmless(&desired.name_for_people(node))));
     replicas.sort();
     let home = desired.name_for_people(&group.from);
-    let cause = match report.refusals.iter().find(|(node, _)| is_up(node)) {
-        Some((node, why)) => format!("{} takes no replica: {why}", desired.name_for_people(node)),
+    let lacking = || managers(known).filter(|node| is_up(node) && !report.current.contains(node));
+    let has_only_bad_disks =
+        lacking().all(|node| known.nodes.data_of(&known.clock, node).has_bad_disk);
+    let sick = lacking()
+        .filter(|_| has_only_bad_disks)
+        .filter_map(|node| Some((*node, known.sickness_of(node)?)));
+    let cause = match report
+        .refusals
+        .iter()
+        .cloned()
+        .chain(sick)
+        .find(|(node, _)| is_up(node))
+    {
+        Some((node, why)) => format!("{} takes no replica: {why}", desired.name_for_people(&node)),
         None if managers(known).filter(|node| is_up(node)).count() <= replicas.len() + 1 => {
             "no further manager is up".to_owned()
         }

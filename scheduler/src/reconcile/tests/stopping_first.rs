@@ -229,3 +229,20 @@ fn a_task_that_waits_for_its_lease_is_given_up_if_another_node_runs_the_service(
     assert!(waiting(1).with_other(2, true).stops());
     assert!(waiting(2).stops(), "another node gets the slot");
 }
+
+#[test]
+fn only_a_mirrored_task_starts_before_the_old_node_reports_the_end_of_its_own() {
+    for is_mirrored in [false, true] {
+        let mut world = World::owned_by(Some(node(1)))
+            .with_held(ready(100))
+            .with_other(2, true);
+        let labels =
+            serde_json::json!({"shoal.copies": "2", "shoal.mirror": is_mirrored.to_string()});
+        let mount = serde_json::json!({"Type": "volume", "Source": "data", "Target": "/data", "VolumeOptions": {"Labels": labels}});
+        let spec = serde_json::json!({"Labels": {ServiceSpec::STACK_LABEL: "shop"}, "TaskTemplate": {"ContainerSpec": {"Mounts": [mount]}}});
+        world.services.get_mut(&SERVICE).unwrap().spec =
+            Arc::new(serde_json::from_value(spec).unwrap());
+        world.other().is_wanted = false;
+        assert_eq!(world.releases(), is_mirrored);
+    }
+}

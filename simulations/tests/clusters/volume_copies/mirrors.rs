@@ -193,3 +193,25 @@ fn an_app_whose_home_dies_during_its_removal_can_start_again() {
     let new = restored(&mut world, SECOND * 60);
     assert!(writes(&world, new).starts_with(&before));
 }
+
+#[test]
+fn a_machine_with_a_bad_disk_is_not_said_to_catch_up() {
+    let mut world = with_mirror(3, 8);
+    world.runtime.copy = SECOND * 3_600..=SECOND * 3_600;
+    world.cut_power(2);
+    world.boot(2);
+    pass(&mut world, SECOND * 30);
+    assert_warns(&mut world, 1, "a replica is catching up");
+    set_full(&mut world, 2, true);
+    pass(&mut world, SECOND * 5);
+    assert_warns(&mut world, 1, "n3 takes no replica: the disk is full");
+}
+
+/// An engine on a dead disk answers, but stops no container.
+#[test]
+fn a_task_that_does_not_stop_delays_a_takeover_only_by_its_grace_period() {
+    let mut world = with_mirror(3, 9);
+    world.runtime.stop = SECOND * 3_600..=SECOND * 3_600;
+    set_full(&mut world, 0, true);
+    restored(&mut world, SECOND * 45);
+}
