@@ -64,6 +64,10 @@ impl Emulated {
 
     fn halt(&self, machine: usize, how: &str) -> Said {
         let number = &machine.to_string();
+        // After an error of its root file system, Linux 6.12 starts no program.
+        if self.shell(machine, "true").status != 0 {
+            return run(&["cut", number]);
+        }
         // The connection may end first.
         self.shell(machine, &format!("systemctl {how}"));
         within(
