@@ -112,11 +112,15 @@ impl Record {
     #[must_use]
     pub fn abandons(&self, header: &Self) -> bool {
         !header.volumes.is_empty()
-            && (self.has_skipped(header.stamp)
-                || self
-                    .forks
-                    .iter()
-                    .any(|(after, before)| *after < header.stamp && header.stamp.term < *before))
+            && (self.has_skipped(header.stamp) || self.has_forked_from(header))
+    }
+
+    /// Whether this history has left that of a header on purpose, as after a restore or with new voters.
+    #[must_use]
+    pub fn has_forked_from(&self, header: &Self) -> bool {
+        self.forks
+            .iter()
+            .any(|(after, before)| *after < header.stamp && header.stamp.term < *before)
     }
 
     /// Whether this history has gone on from an earlier record, which only voters with old images of their disks allow.

@@ -46,8 +46,8 @@ impl Checker for Mirrored {
             let (before, flushed) = self.flushed.entry(volume.clone()).or_default();
             let is_deposed = header.stamp.term < before.stamp.term;
             let is_right = match is_deposed {
-                true => flushed.starts_with(writes) || before.abandons(header),
-                false => writes.starts_with(flushed) || header.abandons(before),
+                true => flushed.starts_with(writes) || before.has_forked_from(header),
+                false => writes.starts_with(flushed) || header.has_forked_from(before),
             };
             if !is_right
                 && !world

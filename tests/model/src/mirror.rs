@@ -167,12 +167,13 @@ impl State {
                 (own.roster, own.header) = (Some(Roster::new(&claim)), claim.first);
             }
             Action::Store(index, reached) => {
-                let Replica {
-                    header, set, ..
-                } = self.replicas[index].clone();
+                let Replica { header, set, .. } = self.replicas[index].clone();
                 if self
                     .exchange(&scene.set(set), &Register::storing(header.clone()), reached)
-                    .is_some() && let Some(roster) = &mut self.replicas[index].roster { roster.note_stored(header.stamp);
+                    .is_some()
+                    && let Some(roster) = &mut self.replicas[index].roster
+                {
+                    roster.note_stored(header.stamp);
                 }
             }
             Action::HearOfVoters(index) => {
@@ -300,12 +301,7 @@ impl Model for MirrorScene {
                     .filter(|_| state.claims_left > 0)
                     .map(|reached| Action::AskForTerm(index, reached)),
             );
-            actions.extend(
-                subsets
-                    .clone()
-                    
-                    .map(|reached| Action::Store(index, reached)),
-            );
+            actions.extend(subsets.clone().map(|reached| Action::Store(index, reached)));
         }
         for voter in self
             .voters
