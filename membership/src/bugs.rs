@@ -101,6 +101,11 @@ pub enum PlantedBug {
     ReplicaSkipsFlush,
     /// A flush returns before the replicas have answered. Found like `ReplicaSkipsFlush`.
     FlushAnsweredEarly,
+    /// A lease of data that has ended is renewed as if it still ran. So a frozen task thaws although another node has had the
+    /// lease in between. Found by the model in `tests/model/`.
+    LapsedLeaseRenewed,
+    /// A frozen task thaws when its node meets the voters again, before it has the lease. Breaks: one machine writes to a volume.
+    ThawsTooEarly,
 }
 
 #[cfg(feature = "bugs")]

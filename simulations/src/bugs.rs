@@ -165,6 +165,12 @@ pub const CATALOG: &[Entry] = &[
         what: "a replica of mirrored volumes takes over although the voters have dropped it",
         rule: "a mirror loses no flushed write",
     },
+    Entry {
+        bug: PlantedBug::ThawsTooEarly,
+        name: "thaws-too-early",
+        what: "a frozen task thaws when its node meets the voters again, before it has the lease",
+        rule: "no acknowledged data is dropped while a reachable machine has it",
+    },
 ];
 
 /// Whether this build contains the bugs.

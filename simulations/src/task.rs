@@ -52,17 +52,23 @@ impl SimTask {
         }
     }
 
+    /// Whether its fence has frozen it, so that it may go on later.
+    #[must_use]
+    pub fn is_frozen(&self) -> bool {
+        !self.is_over && self.fence.as_ref().is_some_and(|fence| fence.has_frozen)
+    }
+
     /// Reports a task of an earlier run of the agent as an engine would. A task that does not run is reported as
     /// failed, or as shut down if its fence killed it.
     pub(crate) fn adopted(&self, wall: Duration) -> Adopted {
         let mut report = self.report.clone();
         let was_fenced = self.fence.as_ref().is_some_and(|fence| fence.has_killed);
-        report.state = match self.is_running {
+        report.state = match self.is_running || self.is_frozen() {
             true => TaskState::Running,
             false if was_fenced => TaskState::Shutdown,
             false => TaskState::Failed,
         };
-        if !self.is_running {
+        if report.state != TaskState::Running {
             report.state_at = wall;
         }
         Adopted {
@@ -81,6 +87,8 @@ pub struct Fence {
     pub(crate) checks_at: Duration,
     /// Whether the fence has killed the task.
     pub(crate) has_killed: bool,
+    /// Whether it has frozen the task, which then neither runs nor is over.
+    pub(crate) has_frozen: bool,
 }
 
 impl Fence {
@@ -89,6 +97,7 @@ impl Fence {
             until: hold.until,
             checks_at: Duration::ZERO,
             has_killed: false,
+            has_frozen: false,
         }
     }
 

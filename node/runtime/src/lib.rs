@@ -16,6 +16,7 @@ mod events;
 mod fence;
 pub mod files;
 mod folder_socket;
+mod freezer;
 mod health_check;
 pub mod installation;
 mod launch;
@@ -102,6 +103,11 @@ pub trait Runtime: Send + Sync {
     /// The lease of a task with a [`Fence`] was renewed. It now ends at this time since boot. Does nothing for other
     /// tasks, and for tasks that this runtime does not know.
     fn extend(&self, task: TaskId, until: Duration);
+
+    /// Like [`Self::extend`]. If its fence has frozen the task, it goes on.
+    fn thaw(&self, task: TaskId, until: Duration) {
+        self.extend(task, until);
+    }
 
     /// The address at which this machine reaches a container. `None` if the container has no address. Also `None` for a
     /// plain process, which listens on ports of this machine.

@@ -53,7 +53,7 @@ use shoal_api_types::{
     protection::{DataState, Report},
 };
 use shoal_membership::NodeId;
-use shoal_runtime::docker::{CopyMark, EngineClient, EngineRefusal};
+use shoal_runtime::docker::{CopyMark, EngineClient, EngineRefusal, PauseGuard};
 use shoal_scheduler::{
     order::Order,
     peer::{Input, Ticket, VolumeCopy},
@@ -78,13 +78,17 @@ const PARALLEL_SNAPSHOTS_MAX: usize = 2;
 const FINDINGS_MAX: usize = 64;
 const SCRATCH: &str = "snapshot-scratch";
 
-/// Runs `shoal __carry` or `shoal __mirror`. Returns `None` for all other command lines.
+/// Runs `shoal __carry`, `shoal __resume` or `shoal __mirror`. Returns `None` for all other command lines.
 pub fn dispatch(
     arguments: impl IntoIterator<Item = std::ffi::OsString>,
 ) -> Option<std::process::ExitCode> {
     let mut arguments = arguments.into_iter().skip(1);
     match arguments.next()?.to_str()? {
         carrier::SUBCOMMAND => carrier::run(arguments),
+        PauseGuard::SUBCOMMAND => {
+            shoal_runtime::process::leave_agent();
+            PauseGuard::run(arguments)
+        }
         mirrored::supervising::SUBCOMMAND => mirrored::supervising::become_helper(arguments),
         _ => None,
     }

@@ -64,6 +64,8 @@ pub struct Change {
     /// The set that the stage is about, and whether it votes alone.
     about: Option<(SetNumber, bool)>,
     asks_at: Duration,
+    /// How much longer than others the leases of data last that the earlier voters have granted.
+    grace: Duration,
 }
 
 impl Change {
@@ -77,7 +79,13 @@ impl Change {
             stage: Stage::Idle,
             about: None,
             asks_at: Duration::ZERO,
+            grace: Duration::ZERO,
         }
+    }
+
+    /// Lets young voters also wait for the [grace](super::DataLease::grace_before) of leases of data.
+    pub const fn await_grace(&mut self, grace: Duration) {
+        self.grace = grace;
     }
 
     /// Continues the change. `voters` is the latest set that this node knows, and `next` the set that it wants instead.
@@ -153,7 +161,7 @@ impl Change {
                 let since = *since.get_or_insert(now);
                 let wait = match bugs::is_planted(PlantedBug::VotersSettledAtOnce) {
                     true => Duration::ZERO,
-                    false => voters.longest(),
+                    false => voters.longest() + self.grace,
                 };
                 if now >= since.saturating_add(wait) {
                     let floor = confirmed.values().max().copied();
@@ -199,7 +207,7 @@ impl Change {
             Stage::Idle => None,
             Stage::Settling {
                 since: Some(since), ..
-            } => Some(since.saturating_add(voters.longest())),
+            } => Some(since.saturating_add(voters.longest() + self.grace)),
             _ => Some(self.asks_at),
         }
     }

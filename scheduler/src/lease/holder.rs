@@ -6,9 +6,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use shoal_membership::NodeId;
+use shoal_membership::{
+    NodeId,
+    bugs::{self, PlantedBug},
+};
 
 use super::{
+    DataLease,
     kept::NUMBERS_AHEAD,
     length,
     messages::{
@@ -49,6 +53,8 @@ pub struct Holder {
     stated_at: Option<Duration>,
     /// Whether the next statement is due at once.
     is_urgent: bool,
+    /// Whether the voters have not been told yet that a lease of data was given back.
+    owes_release: bool,
 }
 
 impl Holder {
@@ -65,6 +71,7 @@ impl Holder {
             highest: 0,
             stated_at: None,
             is_urgent: false,
+            owes_release: false,
         }
     }
 
@@ -87,6 +94,10 @@ impl Holder {
         // A voter that restarts waits only for leases of the new length. So older votes must not count for longer.
         let is_shorter = known.is_some_and(|known| voters.length < known.longest());
         for lease in self.leases.values_mut() {
+            // Earlier voters may have given no grace.
+            if known.is_some_and(|known| known.members.len() < voters.members.len()) {
+                lease.known_since = None;
+            }
             if is_shorter {
                 lease.votes.clear();
             }
@@ -120,6 +131,36 @@ impl Holder {
         self.is_urgent = true;
     }
 
+    /// Says that a wanted lease is one of data. `is_known`: whether most voters have just been seen to know the same about it.
+    pub fn describe(
+        &mut self,
+        service: &ServiceId,
+        data: DataLease,
+        is_known: bool,
+        now: Duration,
+    ) {
+        let (Some(voters), Some(lease)) = (&self.voters, self.leases.get_mut(service)) else {
+            return;
+        };
+        if lease.data.replace(data) != Some(data) {
+            lease.known_since = None;
+        }
+        if is_known && data.home == Some(self.me) {
+            lease.known_since.get_or_insert(now);
+        }
+        if lease.runs_here {
+            lease.earlier_grace_until = self.started_at + voters.longest() + data.grace(voters);
+        }
+    }
+
+    /// Until when the tasks of a lease of data may run without a further renewal. 0: it has no grace.
+    #[must_use]
+    pub fn grace_until(&self, service: &ServiceId) -> Duration {
+        self.leases
+            .get(service)
+            .map_or(Duration::ZERO, |lease| lease.grace_until)
+    }
+
     /// Lets a wanted lease continue that of an earlier run, for which this node's own vote lasts `until`.
     pub(crate) fn inherit(&mut self, service: &ServiceId, until: Duration) {
         // Later, this run may give the vote back.
@@ -134,7 +175,8 @@ impl Holder {
 
     /// Gives a lease back, or stops asking for it. The service's task on this node must have ended before.
     pub fn release(&mut self, service: ServiceId, now: Duration) {
-        if self.leases.remove(&service).is_some() {
+        if let Some(lease) = self.leases.remove(&service) {
+            self.owes_release |= lease.data.is_some();
             let longest = self.voters.as_ref().map_or(Duration::ZERO, Voters::longest);
             let ended_at = now.saturating_add(longest);
             self.released.insert(service, ended_at);
@@ -187,7 +229,10 @@ impl Holder {
                 let counts = length::that_counts(longest.min(*length));
                 let until = at.time.saturating_add(counts);
                 for verdict in verdicts {
-                    self.count(answer.voter, verdict, until, now);
+                    let lease = self.leases.get(&verdict.service);
+                    if lease.is_some_and(|lease| lease.lapsed_at <= Some(at.time)) {
+                        self.count(answer.voter, verdict, until, now);
+                    }
                 }
             }
             _ => {}
@@ -243,9 +288,11 @@ impl Holder {
         }
         let voters = self.voters.clone()?;
         self.is_urgent = false;
-        self.released.retain(|_, ended_at| now < *ended_at);
+        self.released
+            .retain(|_, ended_at| now < *ended_at || self.owes_release);
         let may_release = now >= self.earlier_leases_end_at(&voters);
         if may_release {
+            self.owes_release = false;
             self.let_others_try(&voters, now);
         }
         let is_wanted = |lease: &Lease| lease.is_held || self.asks_from(lease, &voters) <= now;
@@ -254,7 +301,9 @@ impl Holder {
             .map(|(service, lease)| WantedLease {
                 service: *service,
                 number: lease.number,
-                is_held: lease.is_held,
+                is_held: lease.is_held
+                    || (lease.lapsed_at.is_some()
+                        && bugs::is_planted(PlantedBug::LapsedLeaseRenewed)),
             })
             .collect();
         let is_asked = |service: &ServiceId| self.leases.get(service).is_some_and(is_wanted);
@@ -288,7 +337,10 @@ impl Holder {
     fn end_lapsed(&mut self, now: Duration) {
         for lease in self.leases.values_mut() {
             if lease.is_held && !lease.is_valid(now) {
-                lease.begin(&mut self.highest);
+                match lease.data {
+                    Some(_) => lease.resume(now),
+                    None => lease.begin(&mut self.highest),
+                }
             }
         }
     }
@@ -342,6 +394,9 @@ impl Holder {
             }
         });
         let urgent = self.is_urgent.then_some(Duration::ZERO);
-        Some(due.chain(urgent).min()?.max(after(PACE)))
+        let release = self
+            .owes_release
+            .then(|| self.earlier_leases_end_at(voters));
+        Some(due.chain(urgent).chain(release).min()?.max(after(PACE)))
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! This module does no I/O and reads no clock. All times are times since the machine's boot, including sleep
 //! (`CLOCK_BOOTTIME`). [`Voter`] grants leases, [`Holder`] asks for them, [`Change`] replaces the voters, and
-//! [`choose`] says which nodes should vote.
+//! [`choose`] says which nodes should vote. A [`DataLease`] lasts longer, and its tasks are frozen instead of killed.
 //!
 //! # Why two nodes never have the same lease
 //!
@@ -76,6 +76,7 @@
 
 mod change;
 mod choice;
+mod data;
 mod holder;
 mod kept;
 pub mod length;
@@ -88,6 +89,8 @@ mod votes;
 
 pub use change::{Change, ChangeStep};
 pub use choice::{Candidate, Standing, choose};
+pub(crate) use data::GRACE_MAX;
+pub use data::{DataLease, DataLeases};
 pub use holder::{Hold, Holder};
 pub use kept::Kept;
 pub use messages::{

@@ -12,6 +12,7 @@ use shoal_membership::{
 };
 
 use super::messages::{Moment, Opinion, Reply, Statement, Verdict, WantedLease};
+use super::{DataLeases, Voters};
 use crate::task::ServiceId;
 
 /// The maximum number of leases that a voter grants at the same time.
@@ -28,9 +29,11 @@ pub struct Table {
     heard: BTreeMap<NodeId, Heard>,
     /// The grants whose holder has had the lease, and this vote ever since. Only two voters need to know that.
     pub(super) renewed: BTreeSet<ServiceId>,
+    /// For each lease of data: the node, its run and the number, if no other node has had this vote since that lease began.
+    unbroken: BTreeMap<ServiceId, (NodeId, u64, u64)>,
 }
 
-numbered!(Table { 1 waits_until, 2 floor, 3 grants, 4 heard, 5 renewed });
+numbered!(Table { 1 waits_until, 2 floor, 3 grants, 4 heard, 5 renewed, 6 unbroken });
 
 /// A lease that is still valid.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
@@ -69,15 +72,17 @@ impl Table {
         self.floor = self.floor.max(floor);
     }
 
-    /// Handles a statement of a node. Granted leases last for `length` from now on.
+    /// Handles a statement of a node. Granted leases last from now on.
     pub(super) fn hear(
         &mut self,
         from: NodeId,
         statement: &Statement,
-        length: Duration,
+        (voters, data): (&Voters, &DataLeases),
         now: Duration,
     ) -> Reply {
         self.forget_ended(now);
+        self.unbroken
+            .retain(|service, _| data.contains_key(service));
         let verdicts = if now < self.waits_until && !bugs::is_planted(PlantedBug::LeasesForgotten) {
             let left = self.waits_until - now;
             let opinion = |_: &WantedLease| Opinion::Silent { left };
@@ -85,11 +90,11 @@ impl Table {
         } else if self.has_heard_later(from, statement.at) {
             Vec::new()
         } else {
-            self.obey(from, statement, now.saturating_add(length), now)
+            self.obey(from, statement, (voters, data), now)
         };
         Reply::Leases {
             at: statement.at,
-            length,
+            length: voters.length,
             verdicts,
         }
     }
@@ -118,9 +123,13 @@ impl Table {
         &mut self,
         from: NodeId,
         statement: &Statement,
-        until: Duration,
+        (voters, data): (&Voters, &DataLeases),
         now: Duration,
     ) -> Vec<Verdict> {
+        let grace = |wanted: &WantedLease| data.get(&wanted.service).map(|one| one.grace(voters));
+        let end =
+            |grace: Option<Duration>| now.saturating_add(voters.length + grace.unwrap_or_default());
+        let until = end(statement.wanted.iter().filter_map(grace).max());
         let before = self.heard.get(&from).map(|heard| heard.until);
         let heard = Heard {
             at: statement.at,
@@ -134,24 +143,39 @@ impl Table {
                 self.raise(number);
                 self.grants.remove(service);
                 self.renewed.remove(service);
+                self.unbroken.remove(service);
             }
         }
         let run = statement.at.run;
         verdicts(statement, |wanted| {
-            self.consider(from, run, wanted, until, now)
+            let home = data.get(&wanted.service).and_then(|one| one.home);
+            let left = self.forgotten_for(grace(wanted).unwrap_or_default(), now);
+            if !left.is_zero() && home.is_some_and(|home| home != from) {
+                return Opinion::Silent { left };
+            }
+            let is_of_data = data.contains_key(&wanted.service);
+            self.consider((from, run), wanted, is_of_data, end(grace(wanted)), now)
         })
+    }
+
+    /// For how much longer a lease with this grace may last that this voter has forgotten.
+    fn forgotten_for(&self, grace: Duration, now: Duration) -> Duration {
+        match self.waits_until.is_zero() || bugs::is_planted(PlantedBug::LeasesForgotten) {
+            true => Duration::ZERO,
+            false => self.waits_until.saturating_add(grace).saturating_sub(now),
+        }
     }
 
     /// Grants a lease, unless another node has it.
     fn consider(
         &mut self,
-        from: NodeId,
-        run: u64,
+        (from, run): (NodeId, u64),
         wanted: &WantedLease,
+        is_of_data: bool,
         until: Duration,
         now: Duration,
     ) -> Opinion {
-        let grant = self.grants.get(&wanted.service);
+        let (grant, asked) = (self.grants.get(&wanted.service), (from, run, wanted.number));
         let least = match grant {
             Some(grant) if grant.holder != from => {
                 let left = grant.until.saturating_sub(now);
@@ -162,7 +186,10 @@ impl Table {
             }
             None if self.grants.len() >= GRANTS_MAX => return Opinion::Full,
             // The node asks again for the same lease.
-            Some(grant) if grant.run == run && grant.number == wanted.number => grant.number,
+            _ if self.unbroken.get(&wanted.service) == Some(&asked) => wanted.number,
+            Some(grant) if !is_of_data && grant.run == run && grant.number == wanted.number => {
+                grant.number
+            }
             // Its old lease may come from a late message, and another node may have had a lease since.
             Some(grant) => grant.number.max(self.floor).saturating_add(1),
             None => self.floor.saturating_add(1),
@@ -170,6 +197,10 @@ impl Table {
         if !wanted.is_held && wanted.number < least {
             return Opinion::Low { least };
         }
+        match is_of_data && wanted.number >= least {
+            true => self.unbroken.insert(wanted.service, asked),
+            false => self.unbroken.remove(&wanted.service),
+        };
         if wanted.is_held
             && grant.is_some_and(|grant| (grant.run, grant.number) == (run, wanted.number))
         {

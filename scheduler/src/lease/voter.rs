@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 use shoal_membership::{NodeId, numbered};
 
 use super::{
+    DataLeases,
     kept::{Kept, NUMBERS_AHEAD},
     length,
     messages::{Reply, Request, VoterAnswer, VoterQuestion},
@@ -159,13 +160,24 @@ impl Voter {
 
     /// Answers a question of a node. `from` must be the node that really sent it.
     pub fn answer(&mut self, from: NodeId, question: &VoterQuestion, now: Duration) -> VoterAction {
+        self.answer_with(from, question, &DataLeases::new(), now)
+    }
+
+    /// Like [`Self::answer`], in a cluster with leases of data.
+    pub fn answer_with(
+        &mut self,
+        from: NodeId,
+        question: &VoterQuestion,
+        data: &DataLeases,
+        now: Duration,
+    ) -> VoterAction {
         if let Some(kept) = self.kept.learning(&question.voters) {
             return VoterAction::Write(kept);
         }
         let reply = match &self.kept.voters {
             Some(known) if known.is_newer_than(&question.voters) => Reply::Outdated(known.clone()),
             Some(known) if known.rank() == question.voters.rank() => {
-                match self.reply(from, &question.request, now) {
+                match self.reply(from, &question.request, data, now) {
                     Ok(reply) => reply,
                     Err(kept) => return VoterAction::Write(*kept),
                 }
@@ -184,6 +196,7 @@ impl Voter {
         &mut self,
         from: NodeId,
         request: &Request,
+        data: &DataLeases,
         now: Duration,
     ) -> Result<Reply, Box<Kept>> {
         let Some(voters) = &self.kept.voters else {
@@ -199,7 +212,7 @@ impl Voter {
                 if let Some(kept) = self.kept.reserving(highest) {
                     return Err(Box::new(kept));
                 }
-                let reply = self.table.hear(from, statement, voters.length, now);
+                let reply = self.table.hear(from, statement, (voters, data), now);
                 if voters.members.len() != 2 {
                     self.table.renewed.clear();
                 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use shoal_membership::NodeId;
 
 use super::{
+    DataLease, length,
     messages::Opinion,
     voters::{VoterId, Voters},
 };
@@ -34,6 +35,16 @@ pub(super) struct Lease {
     pub(super) runs_here: bool,
     /// Until this time, this node's own vote for the lease of an earlier run lasts.
     pub(super) inherited_until: Duration,
+    /// `None`: it is no lease of data.
+    pub(super) data: Option<DataLease>,
+    /// Since when most voters know that this node is the data's home. Only later renewals have a grace.
+    pub(super) known_since: Option<Duration>,
+    /// Until this time, tasks may run by the grace, also if the lease is no longer held.
+    pub(super) grace_until: Duration,
+    /// The latest such time for the task of an earlier run of the agent.
+    pub(super) earlier_grace_until: Duration,
+    /// When it was found to have ended, if it keeps its number. Answers to earlier statements don't count.
+    pub(super) lapsed_at: Option<Duration>,
 }
 
 impl Lease {
@@ -41,6 +52,17 @@ impl Lease {
     pub(super) fn begin(&mut self, highest: &mut u64) {
         *highest = highest.saturating_add(1);
         self.number = *highest;
+        self.lapsed_at = None;
+        self.drop_votes();
+    }
+
+    /// Asks for the same number again, after the lease has ended.
+    pub(super) fn resume(&mut self, now: Duration) {
+        self.lapsed_at = Some(now);
+        self.drop_votes();
+    }
+
+    fn drop_votes(&mut self) {
         self.is_held = false;
         self.until = Duration::ZERO;
         self.votes.clear();
@@ -51,10 +73,14 @@ impl Lease {
         self.is_held && now < self.until
     }
 
-    /// Whether some voters grant the lease to this node, and others to another node that still asks for it.
+    /// Whether some voters grant the lease to this node, and others to another node that still asks for it. No vote may
+    /// be given back during a grace.
     pub(super) fn is_split(&self, now: Duration) -> bool {
         let has_votes = self.votes.values().any(|vote| vote.until().is_some());
-        !self.is_held && has_votes && now < self.rival_until
+        !self.is_held
+            && has_votes
+            && now < self.rival_until
+            && now >= self.grace_until.max(self.earlier_grace_until)
     }
 
     /// Works out whether this node has the lease, and until when: as long as enough voters grant it.
@@ -73,6 +99,12 @@ impl Lease {
         if let Some(until) = until.filter(|until| now < *until) {
             self.is_held = true;
             self.until = until.max(self.until);
+            let asked_at = until.saturating_sub(length::that_counts(voters.length));
+            if let Some(data) = self.data
+                && self.known_since.is_some_and(|since| asked_at >= since)
+            {
+                self.grace_until = self.grace_until.max(until + data.that_counts(voters));
+            }
         }
         // This happens only if this machine's clock has stood still, as in a virtual machine that was frozen.
         if self.is_held && is_lost {

@@ -52,9 +52,11 @@ pub(crate) struct GroupReport {
     pub(crate) failure: String,
     /// The time between two copies, if it is longer than its setting. Otherwise 0.
     pub(crate) slowed_to: Duration,
+    /// Whether its tasks are frozen, because their lease has ended.
+    pub(crate) is_frozen: bool,
 }
 
-numbered!(GroupReport { 1 sickness, 2 persistence, 3 is_unreadable, 4 last_copies, 5 failure, 6 slowed_to });
+numbered!(GroupReport { 1 sickness, 2 persistence, 3 is_unreadable, 4 last_copies, 5 failure, 6 slowed_to, 7 is_frozen });
 
 /// The fields are those of a [`CopyRecord`](crate::volume::CopyRecord).
 #[derive(Clone, Debug, PartialEq, Eq)]

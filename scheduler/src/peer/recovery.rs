@@ -3,7 +3,7 @@
 use super::{Peer, viewing};
 use crate::{
     recovery::{DataOverview, Finding},
-    task::{ServiceId, Slot},
+    task::{ServiceId, Slot, TaskId},
 };
 
 impl Peer {
@@ -20,6 +20,13 @@ impl Peer {
     /// What the driver must do with the images of mirrored volumes. Any input may change this. Other images stay as they are.
     pub fn duties(&self) -> impl Iterator<Item = (&String, &crate::mirror::Duty)> {
         self.running.mirroring.duties()
+    }
+
+    /// Whether an [`Effect::Extend`](super::Effect::Extend) for this task also thaws it. If not, a frozen task stays frozen.
+    /// See [`freezes_without_lease`](crate::spec::ServiceSpec::freezes_without_lease). A driver may kill such tasks instead.
+    #[must_use]
+    pub fn may_thaw(&self, task: TaskId) -> bool {
+        self.running.may_thaw(task)
     }
 
     /// What the driver must store with each [`Effect::Keep`](super::Effect::Keep).

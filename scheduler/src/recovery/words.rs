@@ -85,7 +85,7 @@ impl Situation {
                 "most voters are missing, so nobody knows which replica has all writes. Start them. If they are lost, go on with the replica that is left: {recover} --force"
             ),
             Step::Alone => format!(
-                "the task can't run while most voters are missing. Start them. If they are off, go on alone without any loss: {recover} --force"
+                "the task can't run while most voters are missing, and is frozen when its lease ends. Start them. If they are off, go on alone without any loss: {recover} --force"
             ),
             Step::AwaitHealth if self.is_readable() => {
                 "if that lasts, the data moves to another machine without any loss".to_owned()

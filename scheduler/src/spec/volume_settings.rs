@@ -311,6 +311,12 @@ impl ServiceSpec {
         self.is_singleton() || self.copies().is_some_and(is_restored)
     }
 
+    /// Whether a task is frozen when its lease ends, so that it can go on later. That of a singleton is killed.
+    #[must_use]
+    pub fn freezes_without_lease(&self) -> bool {
+        self.needs_lease() && !self.is_singleton()
+    }
+
     /// Refuses settings of volumes that are not valid, or that would have no effect. Only new specs are checked.
     ///
     /// # Errors

@@ -34,7 +34,7 @@ impl Checker for Undisturbed {
             .iter()
             .flatten()
             .filter_map(|id| own.tasks.get(id))
-            .filter(|task| task.is_over)
+            .filter(|task| task.is_over || task.is_frozen())
         {
             let (report, spec) = (&task.report, &task.spec);
             let is_ordered = own.peer.as_ref().is_some_and(|peer| {

@@ -1,4 +1,4 @@
-//! The fences of singletons' tasks. A fence kills its task before the lease ends, even if the agent is dead or frozen.
+//! The fences of tasks with leases. A fence kills or freezes its task before the lease ends, even if the agent is dead or frozen.
 
 use std::time::Duration;
 
@@ -16,9 +16,21 @@ const KILLED: &str = "task: killed, because this node could not renew the servic
 impl World {
     /// The lease of a task was renewed.
     pub(super) fn extend_task(&mut self, index: usize, id: TaskId, until: Duration) {
-        let task = self.machines[index].tasks.get_mut(&id);
-        if let Some(fence) = task.and_then(|task| task.fence.as_mut()) {
-            fence.extend(until);
+        let machine = &mut self.machines[index];
+        let may_thaw = machine.peer.as_ref().is_some_and(|peer| peer.may_thaw(id));
+        let Some(task) = machine.tasks.get_mut(&id) else {
+            return;
+        };
+        let is_frozen = task.is_frozen();
+        let Some(fence) = &mut task.fence else {
+            return;
+        };
+        fence.extend(until);
+        if is_frozen && may_thaw && machine.clock.at(self.now).boot < fence.acts_at() {
+            (fence.has_frozen, task.is_running) = (false, true);
+            tracing::info!(machine = index + 1, task = %id, "a fence has thawed a task");
+            self.write_data(index, id);
+            self.plan_fence(index, id);
         }
     }
 
@@ -43,7 +55,7 @@ impl World {
         }
     }
 
-    /// A fence checks the clock, and kills the task if the lease was not renewed.
+    /// A fence checks the clock, and kills or freezes the task if the lease was not renewed.
     pub(super) fn check_fence(&mut self, index: usize, id: TaskId) {
         let machine = &mut self.machines[index];
         let boot = machine.clock.at(self.now).boot;
@@ -52,11 +64,18 @@ impl World {
         };
         let has_ended = task.is_over && !task.is_running;
         let fence = task.fence.as_mut().filter(|_| !has_ended);
-        let Some(fence) = fence.filter(|fence| fence.checks_at == self.now) else {
+        let Some(fence) = fence.filter(|fence| fence.checks_at == self.now && !fence.has_frozen)
+        else {
             return;
         };
         if boot < fence.acts_at() {
             return self.plan_fence(index, id);
+        }
+        if task.is_running && !task.is_over && task.spec.freezes_without_lease() {
+            (fence.has_frozen, task.is_running) = (true, false);
+            tracing::info!(machine = index + 1, task = %id, "a fence has frozen a task");
+            // It has written up to this moment.
+            return self.write_data(index, id);
         }
         fence.has_killed = true;
         (task.is_running, task.is_over) = (false, true);

@@ -108,7 +108,7 @@ impl World {
         });
         let tasks = self.machines[index].tasks.values();
         let mut mounts = tasks
-            .filter(|task| task.is_running)
+            .filter(|task| task.is_running || task.is_frozen())
             .flat_map(|task| &task.spec.container().mounts);
         if mounts.any(|mount| mount.is_local_data() && data.contains_key(&mount.source)) {
             return Err(CopyFailure::interruption(

@@ -1,5 +1,6 @@
 //! Volumes with copies on other machines, which are restored when their machine is gone.
 
+mod breaks;
 mod mirrors;
 mod outages;
 mod projects;

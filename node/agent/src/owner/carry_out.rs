@@ -66,7 +66,9 @@ impl Owner {
                 let launch = self.launch(start, neighbours);
                 self.tasks.launch(launch, files);
             }
-            Effect::Extend { task, until } => self.tasks.extend(task, until),
+            Effect::Extend { task, until } => {
+                self.tasks.extend(task, until, self.peer.may_thaw(task))
+            }
             Effect::Stop(task) => self.tasks.stop(task),
             Effect::Remove(task) => self.tasks.remove(task),
             Effect::Copy(copy) => self.storage.copy(*copy, self.inputs.clone()),

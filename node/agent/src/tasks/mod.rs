@@ -82,9 +82,12 @@ impl Runtimes {
 
     /// Passes on that the lease of a task was renewed. If the task has not started yet, this renewal is lost. The next
     /// renewal follows soon.
-    pub(super) fn extend(&self, task: TaskId, until: Duration) {
+    pub(super) fn extend(&self, task: TaskId, until: Duration, may_thaw: bool) {
         if let Some(runtime) = self.all.iter().find(|runtime| runtime.knows(task)) {
-            runtime.extend(task, until);
+            match may_thaw {
+                true => runtime.thaw(task, until),
+                false => runtime.extend(task, until),
+            }
         }
     }
 

@@ -70,8 +70,8 @@ impl TaskThread {
     }
 
     /// Tells a task's fence that the lease was renewed. This does not wait for other requests, which may take long.
-    pub(crate) fn extend(&self, task: TaskId, until: Duration) {
-        self.runtimes.extend(task, until);
+    pub(crate) fn extend(&self, task: TaskId, until: Duration, may_thaw: bool) {
+        self.runtimes.extend(task, until, may_thaw);
     }
 
     pub(crate) fn stop(&self, task: TaskId) {

@@ -3,7 +3,10 @@
 //! The fence starts before the container is created. It needs no engine: it finds the container's processes by their
 //! cgroup.
 
-use bollard::{models::Mount, query_parameters::InspectContainerOptions};
+use bollard::{
+    models::{ContainerInspectResponse, Mount},
+    query_parameters::InspectContainerOptions,
+};
 use nix::unistd::Pid;
 use tokio::task::spawn_blocking;
 
@@ -22,10 +25,20 @@ impl Watcher {
         let started = spawn_blocking(move || shared.fences.start(task, fence)).await;
         let started = started.unwrap_or_else(|error| Err(error.to_string()));
         started.map_err(refused)?;
+        if self.launch.spec.freezes_without_lease() {
+            let allowed = self.shared.fences.allow_freezing(task);
+            allowed.map_err(|error| refused(error.to_string()))?;
+        }
         Ok(mounts::file(&PlacedFile {
             source: self.shared.fences.lease_file(task),
             target: LEASE_FILE.to_owned(),
         }))
+    }
+
+    /// Whether a container counts as unhealthy only because of checks that failed while it was frozen.
+    pub(super) fn is_unhealthy_by_freeze(&self, found: &ContainerInspectResponse) -> bool {
+        let until = self.shared.fences.frozen_until(self.task());
+        until.is_some_and(|until| super::observed::failing_since(found) < until)
     }
 
     /// Tells the fence which container it guards. Call this before the container starts.

@@ -24,7 +24,7 @@ mod facts;
 mod failed_pulls;
 mod fenced;
 mod folders;
-mod freezer;
+
 mod gate;
 mod given_addresses;
 mod hooks;
@@ -50,6 +50,7 @@ mod new_network;
 mod observed;
 mod one_off;
 mod other_containers;
+mod pause_guard;
 mod pause_timing;
 mod pins;
 mod preparing;
@@ -108,6 +109,7 @@ pub use self::{
     local_images::{EngineImages, ImageName, LocalImage},
     local_volumes::LocalVolume,
     networks::NetworkSource,
+    pause_guard::PauseGuard,
     quiet_tasks::Paused,
     shared_volumes::MOUNT_LABEL,
 };
@@ -324,15 +326,21 @@ impl Runtime for DockerRuntime {
     }
 
     fn stop(&self, task: TaskId) {
+        self.shared.fences.forbid_freezing(task);
         self.shared.wish(task, Wish::Stop);
     }
 
     fn remove(&self, task: TaskId) {
+        self.shared.fences.forbid_freezing(task);
         self.shared.wish(task, Wish::Remove);
     }
 
     fn extend(&self, task: TaskId, until: Duration) {
         self.shared.fences.extend(task, until);
+    }
+
+    fn thaw(&self, task: TaskId, until: Duration) {
+        self.shared.fences.thaw(task, until);
     }
 
     fn address(&self, task: TaskId) -> Option<IpAddr> {

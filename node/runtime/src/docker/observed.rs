@@ -116,15 +116,36 @@ pub(super) fn observe(
 /// as starting.
 fn health(found: &ContainerInspectResponse) -> Option<Health> {
     let health = found.state.as_ref()?.health.as_ref()?;
-    let check = found.config.as_ref();
-    let check = check.and_then(|config| config.healthcheck.as_ref());
-    let retries = check.and_then(|check| check.retries);
-    let retries = retries.filter(|retries| *retries > 0).unwrap_or(RETRIES);
+    let retries = retries(found);
     let has_failed = health.failing_streak.is_none_or(|streak| streak >= retries);
     match health.status? {
         Health::UNHEALTHY if !has_failed => Some(Health::STARTING),
         status => Some(status),
     }
+}
+
+fn retries(found: &ContainerInspectResponse) -> i64 {
+    let check = found
+        .config
+        .as_ref()
+        .and_then(|config| config.healthcheck.as_ref());
+    let retries = check.and_then(|check| check.retries);
+    retries.filter(|retries| *retries > 0).unwrap_or(RETRIES)
+}
+
+/// When the first of the checks began that make a container unhealthy, since 1970. The engine lists only the last five.
+pub(super) fn failing_since(found: &ContainerInspectResponse) -> Duration {
+    let log = found
+        .state
+        .iter()
+        .filter_map(|state| state.health.as_ref()?.log.as_ref())
+        .flatten();
+    let last = log
+        .rev()
+        .take(retries(found).try_into().unwrap_or(usize::MAX));
+    last.map(|check| when(check.start.as_deref()))
+        .min()
+        .unwrap_or_default()
 }
 
 /// The address at which this machine reaches the container. It is 127.0.0.1 if the container shares the machine's

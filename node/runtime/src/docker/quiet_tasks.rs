@@ -11,11 +11,12 @@ use std::{
 
 use bollard::{
     exec::StartExecResults,
-    models::{ContainerSummary, ExecConfig},
+    models::{ContainerSummary, ContainerSummaryStateEnum, ExecConfig},
 };
 use futures_util::StreamExt;
 
-use super::{EngineClient, EngineRefusal, freezer::Freezer, local_volumes::refusal};
+use super::{EngineClient, EngineRefusal, local_volumes::refusal};
+use crate::freezer::Freezer;
 
 /// Time limit for the engine to pause a container, or to resume it.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
@@ -24,7 +25,7 @@ const ANSWER_BYTES_MAX: u64 = 16 << 20;
 /// Only the end of a command's output is kept, in bytes.
 const OUTPUT_BYTES_MAX: usize = 300;
 
-/// A container that is paused until this is dropped. A file names it, so that the agent's next run can resume it.
+/// A container that is paused until this is dropped. A file with its name has its id, so that another process can resume it.
 pub struct Paused {
     socket: PathBuf,
     note: PathBuf,
@@ -74,28 +75,42 @@ fn send(socket: &Path, note: &Path, action: &str) -> io::Result<bool> {
     }
 }
 
+/// The containers that run or are paused. Unlike `inspect`, the list does not wait for a blocked container.
+fn list(socket: &Path) -> io::Result<Vec<ContainerSummary>> {
+    let answer = ask(socket, "GET /containers/json")?;
+    let (_, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+    Ok(serde_json::from_str(body)?)
+}
+
+/// `container`: a name, or the beginning of an id.
+fn find<'a>(all: &'a [ContainerSummary], container: &str) -> Option<&'a ContainerSummary> {
+    let name = format!("/{container}");
+    let named = all
+        .iter()
+        .find(|one| one.names.iter().flatten().any(|other| *other == name));
+    named.or_else(|| {
+        all.iter()
+            .find(|one| one.id.as_ref().is_some_and(|id| id.starts_with(container)))
+    })
+}
+
+fn is_paused(container: &ContainerSummary) -> bool {
+    container.state == Some(ContainerSummaryStateEnum::PAUSED)
+}
+
 /// The freezer of the container that a note names, if the engine lists the container as paused.
 fn freezer_if_paused(socket: &Path, note: &Path) -> io::Result<Option<Freezer>> {
-    // The filter is {"status":["paused"]}. Unlike `inspect`, the list does not wait for a blocked container.
-    let answer = ask(
-        socket,
-        "GET /containers/json?filters=%7B%22status%22:%5B%22paused%22%5D%7D",
-    )?;
-    let (_, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    let all: Vec<ContainerSummary> = serde_json::from_str(body)?;
-    let name = format!("/{}", container_of(note));
-    let found = all
-        .into_iter()
-        .find(|one| one.names.iter().flatten().any(|other| *other == name));
-    Ok(found.and_then(|one| one.id).map(|id| Freezer::of(&id)))
+    let all = list(socket)?;
+    let found = find(&all, &container_of(note)).filter(|one| is_paused(one));
+    Ok(found.and_then(|one| one.id.as_deref()).map(Freezer::of))
 }
 
 /// Resumes a container, and removes its note. After an error, this must be called again.
 ///
 /// Docker has a deadlock if a container is paused while `docker exec` or a health check starts in it: `unpause` waits for
-/// the frozen command. If `unpause` times out, this function thaws the container itself. Docker still lists the container
+/// the frozen command. If `unpause` fails or times out, this function thaws the container itself. Docker still lists the container
 /// as paused, and refuses to resume it unless it is frozen. So the next call freezes it again for a moment.
-fn resume(socket: &Path, note: &Path) -> io::Result<()> {
+pub(super) fn resume(socket: &Path, note: &Path) -> io::Result<()> {
     match send(socket, note, "unpause") {
         Ok(true) => {}
         Ok(false) => {
@@ -110,15 +125,17 @@ fn resume(socket: &Path, note: &Path) -> io::Result<()> {
             }
         }
         Err(error) => {
-            if error.kind() == io::ErrorKind::TimedOut
-                && let Some(freezer) = freezer_if_paused(socket, note)?
-            {
-                freezer.thaw()?;
-                return Err(io::Error::other(
-                    "the container engine is blocked, so the agent has thawed the container itself",
-                ));
-            }
-            return Err(error);
+            // The notes of earlier versions are empty.
+            let freezer = match fs::read_to_string(note)? {
+                id if id.is_empty() => freezer_if_paused(socket, note)?,
+                id => Some(Freezer::of(&id)),
+            };
+            return Err(match freezer.map(|freezer| freezer.thaw()) {
+                Some(Ok(())) => {
+                    io::Error::other(format!("{error}, so Shoal has thawed the container itself"))
+                }
+                _ => error,
+            });
         }
     }
     fs::remove_file(note)
@@ -142,11 +159,25 @@ impl Paused {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
+        let listed = if containers.is_empty() {
+            Vec::new()
+        } else {
+            list(socket)?
+        };
         std::thread::scope(|scope| {
             let pausing = Vec::from_iter(
                 containers
                     .iter()
-                    .map(|one| scope.spawn(|| Self::new(socket, notes, one))),
+                    .filter_map(|one| {
+                        Some((
+                            one,
+                            find(&listed, one)
+                                .filter(|found| !is_paused(found))?
+                                .id
+                                .as_ref()?,
+                        ))
+                    })
+                    .map(|(one, id)| scope.spawn(|| Self::new(socket, notes, one, id))),
             );
             let results = pausing.into_iter().map(|thread| {
                 thread
@@ -166,12 +197,22 @@ impl Paused {
         });
     }
 
-    fn new(socket: &Path, notes: &Path, container: &str) -> io::Result<Option<Self>> {
+    fn new(socket: &Path, notes: &Path, container: &str, id: &str) -> io::Result<Option<Self>> {
         let (socket, note) = (socket.to_owned(), notes.join(container));
         fs::create_dir_all(notes)?;
-        fs::write(&note, "")?;
+        // A full disk may have room only for the name.
+        let _ = fs::File::create(&note)?.write_all(id.as_bytes());
         match send(&socket, &note, "pause") {
-            Ok(false) => fs::remove_file(note).map(|()| None),
+            Ok(false) => {
+                fs::remove_file(note)?;
+                match Freezer::of(id).is_frozen() {
+                    // Its fence may thaw it at any moment.
+                    true => Err(io::Error::other(
+                        "it is frozen, because its lease has ended",
+                    )),
+                    false => Ok(None),
+                }
+            }
             sent => {
                 // After an error, the container may be paused all the same.
                 let paused = Self { socket, note };
@@ -191,6 +232,9 @@ impl Paused {
 
 impl Drop for Paused {
     fn drop(&mut self) {
+        if !self.note.exists() {
+            return;
+        }
         let Err(error) = resume(&self.socket, &self.note) else {
             return;
         };
@@ -251,5 +295,18 @@ impl EngineClient {
     pub async fn kill(&self, container: &str) -> Result<(), EngineRefusal> {
         let killed = self.docker()?.kill_container(container, None).await;
         killed.map_err(|error| refusal(&error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_container_is_found_by_its_name_and_by_its_short_id() {
+        let all: Vec<ContainerSummary> = serde_json::from_str(r#"[{"Id": "db0123456789abcd", "Names": ["/shop-db-1"]}, {"Id": "ff", "Names": ["/db"]}]"#).unwrap();
+        assert_eq!(find(&all, "db0123456789"), Some(&all[0]));
+        assert_eq!(find(&all, "db"), Some(&all[1]));
+        assert_eq!(find(&all, "shop"), None);
     }
 }

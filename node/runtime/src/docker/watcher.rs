@@ -206,6 +206,8 @@ impl Watcher {
             self.shared
                 .networks
                 .set_addresses(self.task(), Some(&found));
+            let is_excused =
+                matches!(observed, Observed::Unhealthy(_)) && self.is_unhealthy_by_freeze(&found);
             match observed {
                 Observed::Ended(end) => {
                     let Shared { engine, ends, .. } = &*self.shared;
@@ -216,6 +218,7 @@ impl Watcher {
                 }
                 // It does not run yet. Wait for the next event.
                 Observed::Created => {}
+                Observed::Unhealthy(_) if is_excused => {}
                 Observed::Live(change) => self.tell_live(change),
                 // The task keeps its state: it runs if it was healthy before.
                 Observed::Unhealthy(mut live) if self.launch.spec.extras().runs_unhealthy => {
@@ -247,6 +250,8 @@ impl Watcher {
                 () = self.look.notified() => {}
                 Ok(()) = self.wishes.changed() => {}
                 () = sleep(patience), if is_stopping => {}
+                // If it stays unhealthy, the engine sends no further event.
+                () = sleep(RETRY_MAX), if is_excused => {}
             }
         }
     }

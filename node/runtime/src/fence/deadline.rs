@@ -50,10 +50,20 @@ impl Deadline {
         Ok(())
     }
 
-    /// Waits until the fence must act. Also returns if the timer fails.
-    pub(super) fn wait(&self) {
+    /// Whether the fence must act.
+    pub(super) fn has_come(&self) -> bool {
+        boot_time::now() >= acts_at(self.until())
+    }
+
+    /// Waits until the fence must act. The next call waits for the end of a renewal.
+    pub(super) fn wait(&self) -> nix::Result<()> {
         // The timer may have been moved after it had fired.
-        while self.timer.wait().is_ok() && boot_time::now() < acts_at(self.until()) {}
+        loop {
+            self.timer.wait()?;
+            if self.has_come() {
+                return Ok(());
+            }
+        }
     }
 }
 
@@ -75,7 +85,7 @@ mod tests {
     #[test]
     fn a_lease_that_has_ended_needs_no_waiting() {
         for until in [Duration::ZERO, boot_time::now()] {
-            Deadline::new(until).unwrap().wait();
+            Deadline::new(until).unwrap().wait().unwrap();
         }
     }
 
@@ -86,7 +96,7 @@ mod tests {
         let deadline = Deadline::new(start + ms(1_000)).unwrap();
         std::thread::scope(|scope| {
             let waiter = scope.spawn(|| {
-                deadline.wait();
+                deadline.wait().unwrap();
                 boot_time::now() + MARGIN
             });
             deadline.extend(start + ms(1_200)).unwrap();

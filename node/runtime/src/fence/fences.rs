@@ -89,6 +89,30 @@ impl Fences {
 
     /// The lease of a task was renewed and ends at this time.
     pub(crate) fn extend(&self, task: TaskId, until: Duration) {
+        self.renew(task, until, Request::Extend(until));
+    }
+
+    /// Like [`Self::extend`], and lets a frozen task go on.
+    pub(crate) fn thaw(&self, task: TaskId, until: Duration) {
+        self.renew(task, until, Request::Thaw(until));
+    }
+
+    /// Lets a fence that has started freeze its task instead of killing it.
+    pub(crate) fn allow_freezing(&self, task: TaskId) -> io::Result<()> {
+        self.folder_of(task).allow_freezing()
+    }
+
+    /// The task must stop. If it is frozen, or its lease ends first, its fence kills it.
+    pub(crate) fn forbid_freezing(&self, task: TaskId) {
+        self.folder_of(task).forbid_freezing();
+    }
+
+    /// When the last freeze of a task has ended, since 1970. [`Duration::MAX`]: it has not. `None`: there was none.
+    pub(crate) fn frozen_until(&self, task: TaskId) -> Option<Duration> {
+        self.folder_of(task).frozen_until()
+    }
+
+    fn renew(&self, task: TaskId, until: Duration, renewal: Request) {
         let mut leases = self.leases();
         let Some(known) = leases.get_mut(&task) else {
             return;
@@ -97,12 +121,12 @@ impl Fences {
         drop(leases);
         let (folder, killed_here) = (self.folder_of(task), self.killing.clone());
         self.handle.spawn(async move {
-            let mut sent = send_renewal(&folder, until).await;
+            let mut sent = send_renewal(&folder, renewal).await;
             if sent.as_ref().is_err_and(has_hung_up) {
                 // The process that listens has died just now. The next attempt shows whether anything is left of the
                 // fence.
                 sleep(PAUSE).await;
-                sent = send_renewal(&folder, until).await;
+                sent = send_renewal(&folder, renewal).await;
             }
             let Err(error) = sent else {
                 return;
@@ -254,9 +278,9 @@ fn has_hung_up(error: &io::Error) -> bool {
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
 }
 
-async fn send_renewal(folder: &FenceFolder, until: Duration) -> io::Result<()> {
+async fn send_renewal(folder: &FenceFolder, renewal: Request) -> io::Result<()> {
     let answer = async {
-        let mut connection = request(folder, Request::Extend(until)).await?;
+        let mut connection = request(folder, renewal).await?;
         connection.read_u8().await
     };
     timeout(PATIENCE, answer).await?.map(drop)

@@ -4,6 +4,9 @@
 //! |---|---|---|
 //! | `lease` | agent, before the fence starts | the lease's number |
 //! | `target` | agent, before the task starts | the [`Target`] |
+//! | `freezes` | agent, from the start until the task must stop, if it has a lease of data | nothing |
+//! | `frozen` | fence, by renaming `lease`, while the task is frozen | the lease's number |
+//! | `thawed` | fence, whenever it thaws the task | the wall time |
 //! | `control` | fence, as long as it lives | the socket on which it listens |
 //! | `killed` | fence, if it killed the task | a [`Killed`] |
 //! | `silent-engine` | agent, if the task's container engine did not answer when the task ended | nothing |
@@ -17,6 +20,7 @@ use std::{
     fs,
     io::{self, Write},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use serde::{Serialize, de::DeserializeOwned};
@@ -31,6 +35,9 @@ pub(super) struct FenceFolder(PathBuf);
 impl FenceFolder {
     pub(super) const CONTROL: &str = "control";
     const LEASE: &str = "lease";
+    const FREEZES: &str = "freezes";
+    const FROZEN: &str = "frozen";
+    const THAWED: &str = "thawed";
     const TARGET: &str = "target";
     const KILLED: &str = "killed";
     const SILENT_ENGINE: &str = "silent-engine";
@@ -57,6 +64,40 @@ impl FenceFolder {
     pub(super) fn remove_lease(&self) {
         // This fails only if the file or the whole folder is already gone.
         let _ = fs::remove_file(self.lease());
+    }
+
+    /// Whether the task is frozen when its lease ends.
+    pub(super) fn freezes(&self) -> bool {
+        self.0.join(Self::FREEZES).exists()
+    }
+
+    pub(super) fn allow_freezing(&self) -> io::Result<()> {
+        fs::write(self.0.join(Self::FREEZES), "")
+    }
+
+    /// From now on, the fence kills the task when it has no lease, also if it is frozen already.
+    pub(super) fn forbid_freezing(&self) {
+        // Most tasks have no such file.
+        let _ = fs::remove_file(self.0.join(Self::FREEZES));
+    }
+
+    /// Until [`Self::resume_lease`], the engine can't start the container again.
+    pub(super) fn suspend_lease(&self) {
+        // Here and below, the fence's other process may have been first.
+        let _ = fs::rename(self.lease(), self.0.join(Self::FROZEN));
+    }
+
+    pub(super) fn resume_lease(&self) {
+        let _ = self.write(Self::THAWED, &shoal_host::wall_time::now());
+        let _ = fs::rename(self.0.join(Self::FROZEN), self.lease());
+    }
+
+    /// When the last freeze has ended, since 1970. [`Duration::MAX`]: it has not. `None`: there was none.
+    pub(super) fn frozen_until(&self) -> Option<Duration> {
+        match self.0.join(Self::FROZEN).exists() {
+            true => Some(Duration::MAX),
+            false => self.read(Self::THAWED),
+        }
     }
 
     /// `None` if the task has not started.

@@ -14,7 +14,7 @@ use std::{
     process::{Command, ExitCode, Stdio},
     sync::{
         Arc,
-        mpsc::{self, Sender},
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
     thread,
     time::Duration,
@@ -30,6 +30,7 @@ use super::{
     SUBCOMMAND,
     deadline::Deadline,
     folder::FenceFolder,
+    freeze::Frozen,
     kill::{kill_rest, kill_task},
     killed::Reason,
     request::{Request, milliseconds},
@@ -44,11 +45,17 @@ const SECOND: &str = "second";
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The longest request, in bytes.
 const REQUEST_SIZE_MAX: u64 = 64;
+/// How often a fence checks that its frozen task is still frozen, and still wanted.
+const FROZEN_PACE: Duration = Duration::from_millis(250);
 /// Stack size of each thread, in bytes.
 const STACK_SIZE: usize = 128 << 10;
 
 /// What the threads of a process report to its main thread.
 enum Event {
+    /// The lease ends.
+    Deadline,
+    /// A frozen task may go on.
+    Thaw,
     /// The task must die.
     Kill(Reason),
     /// The task has ended.
@@ -141,7 +148,9 @@ fn guard(
     let (events, received) = mpsc::channel();
     let (timer, ends) = (deadline.clone(), events.clone());
     start_thread("deadline", move || {
-        timer.wait();
+        while timer.wait().is_ok() {
+            let _ = ends.send(Event::Deadline);
+        }
         let _ = ends.send(Event::Kill(Reason::LeaseEnds));
     })?;
     if let Some(listener) = listener {
@@ -152,13 +161,11 @@ fn guard(
     }
     let (timer, connection) = (deadline.clone(), partner.clone());
     start_thread("partner", move || {
-        let _ = events.send(listen_to_partner(&connection, &timer));
+        let _ = events.send(listen_to_partner(&connection, &timer, &events));
     })?;
-    // An error would mean that all threads have ended.
-    let event = received.recv().unwrap_or(Event::Kill(Reason::FenceDied));
-    match event {
-        Event::Kill(reason) => kill_task(&folder, &sighted, deadline.until(), reason),
-        Event::End => kill_rest(&folder),
+    match follow(&received, &deadline, &folder, &sighted) {
+        Some(reason) => kill_task(&folder, &sighted, deadline.until(), reason),
+        None => kill_rest(&folder),
     }
     folder.remove_lease();
     folder.remove_socket();
@@ -167,24 +174,66 @@ fn guard(
     Ok(())
 }
 
+/// Freezes and thaws the task. Returns why it must be killed, or `None` when it has ended.
+fn follow(
+    events: &Receiver<Event>,
+    deadline: &Deadline,
+    folder: &FenceFolder,
+    sighted: &Sighted,
+) -> Option<Reason> {
+    let mut frozen = None::<Frozen>;
+    loop {
+        let event = events.recv_timeout(if frozen.is_some() {
+            FROZEN_PACE
+        } else {
+            Duration::MAX
+        });
+        let next = match (event, frozen.take()) {
+            (Ok(Event::End), None) => return None,
+            (Ok(Event::End), Some(_)) => return Some(Reason::StoppedFrozen),
+            (Ok(Event::Kill(reason)), _) => return Some(reason),
+            (Err(RecvTimeoutError::Disconnected), _) => return Some(Reason::FenceDied),
+            (_, Some(_)) if !folder.freezes() => return Some(Reason::StoppedFrozen),
+            (Ok(Event::Thaw), Some(task)) if !deadline.has_come() => {
+                task.thaw(folder).map(|()| None)
+            }
+            (_, Some(mut task)) => task.hold().map(|_| Some(task)),
+            (Ok(Event::Deadline), None) if !folder.freezes() => return Some(Reason::LeaseEnds),
+            (Ok(Event::Deadline), None) => Frozen::new(folder, sighted).map(Some),
+            (_, None) => Ok(None),
+        };
+        match next {
+            Ok(next) => frozen = next,
+            Err(_) => return Some(Reason::NoFreeze),
+        }
+    }
+}
+
 fn start_thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let builder = thread::Builder::new().name(name.into());
     builder.stack_size(STACK_SIZE).spawn(work).map(drop)
 }
 
 /// Listens to the other process until that ends. The first process tells the second one each new deadline.
-fn listen_to_partner(partner: &UnixStream, deadline: &Deadline) -> Event {
+fn listen_to_partner(partner: &UnixStream, deadline: &Deadline, events: &Sender<Event>) -> Event {
     for line in BufReader::new(partner).lines().map_while(Result::ok) {
         match Request::parse(&line) {
-            Some(Request::Extend(until)) => {
+            Some(request @ (Request::Extend(until) | Request::Thaw(until))) => {
                 // If this fails, the earlier deadline stays.
                 let _ = deadline.extend(until);
+                pass_thaw_on(request, events);
             }
             Some(Request::End) => return Event::End,
             None => {}
         }
     }
     Event::Kill(Reason::FenceDied)
+}
+
+fn pass_thaw_on(request: Request, events: &Sender<Event>) {
+    if let Request::Thaw(_) = request {
+        let _ = events.send(Event::Thaw);
+    }
 }
 
 /// Answers the agent's requests.
@@ -213,8 +262,9 @@ fn answer(
     let mut line = String::new();
     BufReader::new(client.take(REQUEST_SIZE_MAX)).read_line(&mut line)?;
     match Request::parse(&line) {
-        Some(request @ Request::Extend(until)) => {
+        Some(request @ (Request::Extend(until) | Request::Thaw(until))) => {
             deadline.extend(until)?;
+            pass_thaw_on(request, events);
             writeln!(partner, "{request}")?;
             client.write_all(b"\n")
         }

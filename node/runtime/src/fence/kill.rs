@@ -25,15 +25,7 @@ pub(super) fn kill_rest(folder: &FenceFolder) {
     folder.remove_lease();
     let target = folder.target();
     let mut pause = PAUSE_MIN;
-    loop {
-        let processes = target.as_ref().map(Target::processes).unwrap_or_default();
-        if processes.is_empty() {
-            return;
-        }
-        for process in processes {
-            // If this fails, the process has already ended.
-            let _ = kill(process, Signal::SIGKILL);
-        }
+    while target.as_ref().is_some_and(Target::kill) {
         thread::sleep(pause);
         pause = (pause * 2).min(PAUSE_MAX);
     }
@@ -52,15 +44,10 @@ pub(super) fn kill_task(folder: &FenceFolder, sighted: &Sighted, until: Duration
     loop {
         let looked_at = boot_time::now();
         // A container's id is known only shortly before it starts, so read the target each time.
-        let target = folder.target();
-        let processes = target.map_or_else(Vec::new, |target| target.processes());
-        for process in &processes {
-            // If this fails, the process has already ended.
-            let _ = kill(*process, Signal::SIGKILL);
-        }
+        let was_alive = folder.target().is_some_and(|target| target.kill());
         folder.remove_lease();
         let now = boot_time::now();
-        if !processes.is_empty() {
+        if was_alive {
             last_seen = now;
             seen_at = Some(looked_at);
         } else if seen_at.is_some() {

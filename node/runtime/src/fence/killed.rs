@@ -12,6 +12,10 @@ pub(super) enum Reason {
     /// The lease was not renewed in time, and the container engine did not answer, so it could not stop the task before.
     /// Only the agent knows this, so it replaces [`Self::LeaseEnds`].
     SilentEngine,
+    /// The lease ended, and the task could not be frozen.
+    NoFreeze,
+    /// It was frozen in time, and had to stop before it could thaw.
+    StoppedFrozen,
     /// A process of the fence died.
     FenceDied,
 }
@@ -46,6 +50,12 @@ impl fmt::Display for Killed {
         let why = match self.reason {
             Reason::LeaseEnds => "this node could not renew the service's lease",
             Reason::SilentEngine => "the container engine did not answer when the task had to stop",
+            Reason::NoFreeze => {
+                "this node could neither renew the service's lease nor freeze the task"
+            }
+            Reason::StoppedFrozen => return f.write_str(
+                "killed while it was frozen, because this node could not renew the service's lease",
+            ),
             Reason::FenceDied => "a process that guards the service's lease died",
         };
         write!(f, "killed, because {why}")?;

@@ -1,11 +1,12 @@
-//! The fence of a task: it kills the task before its node's lease can end.
+//! The fence of a task: it kills or freezes the task before its node's lease can end.
 //!
 //! Only one node at a time may run a singleton. The node has a lease for this, and other nodes wait until the lease has
 //! ended. The agent alone can't guarantee that the task ends before: it can be killed, or hang. So the task has a
 //! fence, two small processes that know when the lease ends (`shoal __fence`, see `guard`). The agent tells them each
 //! renewal.
 //!
-//! - If the lease was not renewed in time, both processes kill all processes of the task.
+//! - If the lease was not renewed in time, both processes kill all processes of the task. A container with a lease of data is
+//!   frozen instead, until the agent lets it thaw or stops it. If the freeze fails, it is killed.
 //! - If one of the two dies, the other one kills the task at once. If both are dead, the agent does so.
 //! - The fence also removes a file without which the task can't start (see `folder`). So a start that hangs in the
 //!   agent or in the engine fails when it goes on.
@@ -24,6 +25,7 @@
 mod deadline;
 mod fences;
 mod folder;
+mod freeze;
 mod guard;
 mod kill;
 mod killed;

@@ -7,6 +7,8 @@ use std::{fmt, time::Duration};
 pub(super) enum Request {
     /// The lease was renewed. It ends at this time since boot.
     Extend(Duration),
+    /// The same, and a frozen task may go on. Fences of earlier versions take this for [`Self::Extend`].
+    Thaw(Duration),
     /// The task has ended, so its fence can end, too.
     End,
 }
@@ -16,6 +18,9 @@ impl Request {
     pub(super) fn parse(line: &str) -> Option<Self> {
         let mut words = line.split_ascii_whitespace();
         match (words.next()?, words.next()) {
+            ("until", Some(time)) if words.next() == Some("thaw") => {
+                Some(Self::Thaw(milliseconds(time)?))
+            }
             ("until", Some(time)) => Some(Self::Extend(milliseconds(time)?)),
             ("end", None) => Some(Self::End),
             _ => None,
@@ -32,6 +37,7 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Extend(until) => write!(f, "until {}", until.as_millis()),
+            Self::Thaw(until) => write!(f, "until {} thaw", until.as_millis()),
             Self::End => f.write_str("end"),
         }
     }
@@ -43,7 +49,11 @@ mod tests {
 
     #[test]
     fn a_request_is_read_back_unchanged() {
-        for request in [Request::Extend(Duration::from_millis(12_345)), Request::End] {
+        for request in [
+            Request::Extend(Duration::from_millis(12_345)),
+            Request::Thaw(Duration::from_millis(7)),
+            Request::End,
+        ] {
             assert_eq!(Request::parse(&format!("{request}\n")), Some(request));
         }
         for line in ["", "\n", "until", "until x", "until -1", "end 1", "ending"] {

@@ -8,7 +8,7 @@ use nix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::proc_table::Process;
+use crate::{freezer::Freezer, proc_table::Process};
 
 /// Ids of tasks and containers are longer. A shorter text could be in the names of other cgroups.
 const ID_LENGTH_MIN: usize = 20;
@@ -37,6 +37,32 @@ impl Target {
 
     pub(super) fn find(&self) -> impl Iterator<Item = Process> {
         Process::all().filter(|process| !process.is_zombie && self.has(process))
+    }
+
+    /// The freezer of a container with these processes.
+    pub(super) fn freezer(&self, processes: impl Iterator<Item = Pid>) -> Option<Freezer> {
+        match self {
+            Self::Group(id) => Some(Freezer::among(processes, id)),
+            Self::Variable { .. } => None,
+        }
+    }
+
+    /// Kills the processes of the task, and returns whether there were any.
+    pub(super) fn kill(&self) -> bool {
+        let processes = self.processes();
+        for process in &processes {
+            // If this fails, the process has already ended.
+            let _ = kill(*process, Signal::SIGKILL);
+        }
+        // With version 1 of control groups, a frozen process ends only when it thaws.
+        if let Some(freezer) = self
+            .freezer(processes.iter().copied())
+            .filter(Freezer::is_frozen)
+        {
+            // The caller tries again while a process is left.
+            let _ = freezer.thaw();
+        }
+        !processes.is_empty()
     }
 
     /// Whether the fence can find and kill this process of the task.

@@ -163,7 +163,7 @@ impl ReservedVolumes<'_> {
         if frozen.is_some() && self.seat.is_some() && !care.pause_max.is_zero() {
             let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
             frozen = Some(
-                self.while_paused(self.frozen(&before))
+                self.while_paused(care.pause_max, self.frozen(&before))
                     .await?
                     .flatten()
                     .ok_or_else(restarted)?,
@@ -243,7 +243,7 @@ impl ReservedVolumes<'_> {
             store(targets, &run, limit.saturating_sub(began.elapsed())).await;
             Ok(before)
         };
-        if let Some(stored) = self.while_paused(storing).await? {
+        if let Some(stored) = self.while_paused(limit, storing).await? {
             return stored;
         }
         discard(targets).await

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use shoal_runtime::docker::Paused;
+use shoal_runtime::docker::{PauseGuard, Paused};
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
@@ -176,10 +176,19 @@ impl<'a> ReservedVolumes<'a> {
         Ok(())
     }
 
-    async fn pause(&self, writers: BTreeSet<String>) -> Result<Vec<Paused>, CopyFailure> {
+    async fn pause(
+        &self,
+        writers: BTreeSet<String>,
+        limit: Duration,
+    ) -> Result<(Vec<Paused>, Option<PauseGuard>), CopyFailure> {
         let notes = self.shared.paused_folder();
         let socket = self.shared.engine.socket().unwrap_or(&notes).to_owned();
-        let paused = files::blocking(move || Paused::all(&socket, &notes, &writers));
+        let paused = files::blocking(move || {
+            let guard = (!writers.is_empty())
+                .then(|| PauseGuard::start(&socket, &notes, &writers, limit))
+                .transpose()?;
+            Ok((Paused::all(&socket, &notes, &writers)?, guard))
+        });
         paused.await.map_err(|error| {
             CopyFailure::interruption(format!("can't pause the task for the snapshot: {error}"))
         })
@@ -192,21 +201,29 @@ impl<'a> ReservedVolumes<'a> {
         }
     }
 
-    /// Does some work while the tasks are paused. `None`: another task has started meanwhile.
+    /// Does some work while the tasks are paused, within about the time `limit`. `None`: another task has started meanwhile.
     pub(super) async fn while_paused<T>(
         &self,
+        limit: Duration,
         work: impl Future<Output = T>,
     ) -> Result<Option<T>, CopyFailure> {
         self.meet(Stage::Ready).await?;
         let writers = self.writers().await?;
         let _commands_wait = self.shared.engine.begin_pause(&writers).await;
         let began = Instant::now();
-        let paused = self.pause(writers.clone()).await?;
+        let pause = self.pause(writers.clone(), limit).await?;
         self.meet(Stage::Paused).await?;
         let done = work.await;
+        let (paused, guard) = pause;
+        let is_overdue = guard.as_ref().is_some_and(PauseGuard::is_overdue);
         let _ = tokio::task::spawn_blocking(move || Paused::end_all(paused)).await;
         if !writers.is_empty() {
             *locked(&self.paused_for) += began.elapsed();
+        }
+        if is_overdue {
+            return Err(CopyFailure::interruption(
+                "the pause has ended before the snapshot".to_owned(),
+            ));
         }
         Ok(self.writers().await?.is_subset(&writers).then_some(done))
     }

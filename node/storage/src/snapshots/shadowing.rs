@@ -147,7 +147,7 @@ impl ReservedVolumes<'_> {
         }
         let finishing =
             async { timeout(limit, join_all(shadows.iter().map(Shadow::finish))).await };
-        let digests = match self.while_paused(finishing).await {
+        let digests = match self.while_paused(limit, finishing).await {
             Ok(Some(Ok(digests))) => digests,
             Ok(Some(Err(_))) => return Ok(Err(long_pause(limit))),
             Ok(None) => return Ok(Err(restarted())),

@@ -33,6 +33,10 @@ pub(crate) struct Leased {
     pub(crate) lapsing: BTreeSet<ServiceId>,
     /// The leases that this node has.
     pub(crate) held: BTreeMap<ServiceId, Hold>,
+    /// Until when the [grace](crate::lease::DataLease) of each lease lets its tasks run (since boot).
+    pub(crate) graces: BTreeMap<ServiceId, Duration>,
+    /// The slots whose tasks are frozen on this node, because their lease has ended.
+    pub(crate) frozen: BTreeSet<(ServiceId, Slot)>,
     /// Why this node lacks a lease that it needs.
     pub(crate) lacks: BTreeMap<ServiceId, Lack>,
     /// The latest voters that this node knows.
@@ -120,6 +124,15 @@ impl Leased {
         let least = now.saturating_add(length / SPARE);
         let hold = self.held.get(key).copied();
         hold.filter(|hold| hold.until > least)
+    }
+
+    /// Like [`Self::lasting`], with the grace of a lease of data.
+    pub(crate) fn with_grace(&self, key: &ServiceId, now: Duration) -> Option<Hold> {
+        let hold = self.lasting(key, now)?;
+        let until = hold
+            .until
+            .max(self.graces.get(key).copied().unwrap_or_default());
+        Some(Hold { until, ..hold })
     }
 
     /// Whether a lease that this node lacks may have become free, because the task that had it has ended. `before` and

@@ -105,7 +105,10 @@ impl Leases {
         asked: Asked,
     ) -> Option<VoterAnswer> {
         let now = known.clock.now.boot;
-        let action = self.voter.answer(asked.from, &asked.question, now);
+        self.read_data(known);
+        let action = self
+            .voter
+            .answer_with(asked.from, &asked.question, &self.data, now);
         self.learn(known, &asked.question.voters);
         match action {
             VoterAction::Answer(answer) => {

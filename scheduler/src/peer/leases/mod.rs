@@ -11,6 +11,7 @@
 mod answering;
 mod asking;
 mod chains;
+mod data;
 mod demoted;
 mod founding;
 mod pairs;
@@ -35,7 +36,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Knowledge, Memory, Outbox, Ticket, replication::calls::Calls};
 use crate::{
-    lease::{Change, Holder, Kept, Table, Voter, Voters},
+    lease::{Change, DataLeases, Holder, Kept, Table, Voter, Voters},
     task::ServiceId,
 };
 
@@ -47,6 +48,11 @@ pub(crate) struct Leases {
     scope: Scope,
     voter: Voter,
     holder: Holder,
+    /// When this run of the agent began (since boot).
+    started_at: Duration,
+    data: DataLeases,
+    /// The revision of the catalog from which `data` was read.
+    data_based_on: Option<u64>,
     voting: Voting,
     spreading: Spreading,
     recording: records::Recording,
@@ -93,6 +99,9 @@ impl Leases {
         }
         Self {
             scope: Scope::Cluster,
+            started_at,
+            data: DataLeases::new(),
+            data_based_on: None,
             holder,
             voter: Voter::new(me, kept, granted, now),
             voting: Voting::new(Change::new(xxh3_64_with_seed(me.as_bytes(), seed))),
@@ -128,6 +137,7 @@ impl Leases {
         self.start_epoch_if_ordered(known);
         self.keep_state(known, out);
         self.follow_wishes(known);
+        self.describe_data(known);
         if std::mem::take(&mut known.leased.must_ask) {
             self.holder.hurry();
         }
@@ -181,7 +191,9 @@ impl Leases {
             return;
         }
         for key in self.wanted.keys().filter(|key| !wanted.contains_key(*key)) {
-            match leased.lapsing.contains(key) {
+            match leased.lapsing.contains(key)
+                || (self.data.contains_key(key) && self.may_miss_tasks(known))
+            {
                 true => self.holder.let_lapse(key),
                 false => self.holder.release(*key, now),
             }
@@ -218,6 +230,12 @@ impl Leases {
         let lacks = Vec::from_iter(lacks);
         known.leased.held.retain(|key, _| !self.scope.has(key));
         known.leased.held.extend(held);
+        known.leased.graces.retain(|key, _| !self.scope.has(key));
+        let graces = self
+            .wanted
+            .keys()
+            .map(|key| (*key, self.holder.grace_until(key)));
+        known.leased.graces.extend(graces);
         known.leased.lacks.retain(|key, _| !self.scope.has(key));
         known.leased.lacks.extend(lacks);
     }

@@ -204,6 +204,8 @@ impl Leases {
         next: Option<&Next>,
     ) {
         let now = known.clock.now.boot;
+        let grace = self.grace_before(known, voters);
+        self.voting.change.await_grace(grace);
         while let Some(step) = self.voting.change.poll(voters, next, now) {
             match step {
                 ChangeStep::Ask(inquiry) => self.ask(known, out, calls, inquiry),

@@ -15,6 +15,7 @@ mod copying;
 mod devices;
 mod files;
 mod first_data;
+mod freezing;
 mod generic;
 mod homes;
 mod jobs;

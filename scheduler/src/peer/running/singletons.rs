@@ -3,16 +3,21 @@
 //!
 //! `peer/leases/` gets the leases that the tasks here need. The task's fence, a part of the runtime, ends the task
 //! before its lease ends, even if the agent is dead. This file tells the fence each renewal. If a renewal fails, it
-//! stops the task earlier, so that the task has time to end properly.
+//! stops the task earlier, so that the task has time to end properly. A task with data is frozen instead (`freezing.rs`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use super::{Running, catching_up::LeaseGap, missing::Missing};
+use super::{
+    Running,
+    catching_up::LeaseGap,
+    freezing::{Fate, Freezing},
+    missing::Missing,
+};
 use crate::{
-    lease::{Hold, Voters, length},
+    lease::{GRACE_MAX, Hold, Voters, length},
     peer::{
         Effect, Knowledge, Outbox,
         knowledge::{Leased, leased::lease_of},
@@ -41,7 +46,11 @@ pub(super) struct Singleton {
     is_adopted: bool,
     /// Until when its fence lets it run, as far as this run of the agent has told the fence (since boot).
     until: Option<Duration>,
+    /// For an adopted task with data: until when an earlier run may have let it run.
+    inherited_until: Option<Duration>,
     gap: LeaseGap,
+    /// `None`: it is killed when its lease ends.
+    freezing: Option<Freezing>,
     /// How long it may take to stop.
     grace: Duration,
     /// Since when it has been stopping (since boot).
@@ -55,11 +64,64 @@ pub(super) struct Singleton {
 impl Singleton {
     /// The task's lease, which ends with the first of its companions. `None`: one of them does not last long enough.
     fn hold(&self, leased: &Leased, now: Duration) -> Option<Hold> {
-        let mut hold = leased.lasting(&self.lease, now)?;
+        let mut hold = leased.with_grace(&self.lease, now)?;
         for companion in &self.companions {
-            hold.until = hold.until.min(leased.lasting(companion, now)?.until);
+            hold.until = hold.until.min(leased.with_grace(companion, now)?.until);
         }
         Some(hold)
+    }
+
+    /// The numbers of its leases, if they all last long enough.
+    fn numbers(&self, leased: &Leased, now: Duration) -> Option<Vec<u64>> {
+        let keys = [&self.lease].into_iter().chain(&self.companions);
+        keys.map(|key| Some(leased.lasting(key, now)?.number))
+            .collect()
+    }
+
+    fn may_thaw(&self) -> bool {
+        self.freezing.as_ref().is_some_and(|one| one.may_thaw)
+    }
+
+    /// Tells the fence about a renewal. Returns why the task must stop, if it must.
+    fn renew(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        task: &LocalTask,
+        spec: &ServiceSpec,
+    ) -> Option<&'static str> {
+        let (now, could_thaw) = (known.clock.now.boot, self.may_thaw());
+        let mut until = self.hold(&known.leased, now).map(|hold| hold.until);
+        let (numbers, is_fenced) = (self.numbers(&known.leased, now), self.is_fenced(now));
+        match &mut self.freezing {
+            // The fence kills it.
+            Some(_) if task.is_stopping() && is_fenced => return None,
+            Some(freezing) => match freezing.fate(known, (task.slot_key(), spec), numbers) {
+                Fate::Replaced => return Some("a restore has replaced its data"),
+                Fate::Waits if is_fenced => until = freezing.thawed_too_early(known),
+                Fate::Waits | Fate::Runs => {}
+            },
+            // The fence of an adopted task knows how long the lease of the last run lasts.
+            None if until.is_none() && self.until.is_some() => {
+                return Some("this node can't renew the service's lease");
+            }
+            None => {}
+        }
+        if let Some(until) = until
+            && (self.until < Some(until) || (self.may_thaw() && !could_thaw))
+        {
+            self.until = self.until.max(Some(until));
+            out.effects.push_back(Effect::Extend {
+                task: task.report.id,
+                until,
+            });
+        }
+        None
+    }
+
+    /// When its fence acts at the latest (since boot).
+    fn ends_at(&self) -> Option<Duration> {
+        self.until.max(self.inherited_until)
     }
 
     /// Whether a task should have stopped long ago, or can't be stopped. Then its end may never be reported.
@@ -73,16 +135,16 @@ impl Singleton {
         is_late || self.is_left_to_fence
     }
 
-    /// Whether its fence has ended it by now (since boot).
+    /// Whether its fence has ended or frozen it by now (since boot).
     pub(super) fn is_fenced(&self, now: Duration) -> bool {
-        self.until.is_some_and(|until| until <= now)
+        self.ends_at().is_some_and(|until| until <= now)
     }
 
     /// Whether a stuck task has had its time, so that its lease need not be renewed any more. `longest`: how long a
     /// lease lasts at most.
     fn has_had_its_time(&mut self, now: Duration, longest: Duration) -> bool {
-        let until = *self.until.get_or_insert(now.saturating_add(longest));
-        self.is_left_to_fence || until <= now
+        self.until.get_or_insert(now.saturating_add(longest));
+        self.is_left_to_fence || self.is_fenced(now)
     }
 }
 
@@ -102,6 +164,11 @@ impl Running {
         })
     }
 
+    /// Whether the last renewal of a task also ends a freeze.
+    pub(crate) fn may_thaw(&self, task: TaskId) -> bool {
+        self.singletons.get(&task).is_some_and(Singleton::may_thaw)
+    }
+
     /// Remembers a task if it needs a lease.
     pub(super) fn note_singleton(
         &mut self,
@@ -117,7 +184,9 @@ impl Running {
                 runs_alone: spec.is_singleton(),
                 is_adopted,
                 until: None,
+                inherited_until: None,
                 gap: LeaseGap::default(),
+                freezing: spec.freezes_without_lease().then(Freezing::default),
                 grace: spec
                     .container()
                     .stop_grace()
@@ -156,7 +225,7 @@ impl Running {
         };
         singleton.companions = companions;
         let Some(hold) = singleton.hold(&known.leased, known.clock.now.boot) else {
-            singleton.gap.extend_to(known.clock.now.monotonic);
+            singleton.gap.extend(known, false);
             if let Some(advice) = advice_if_alone(known, id) {
                 return Err(Missing::anywhere(format!("preparing; {advice}")));
             }
@@ -178,6 +247,11 @@ impl Running {
             return Err(Missing::anywhere(
                 "preparing; checks that no other node has restored its data".to_owned(),
             ));
+        }
+        if singleton.freezing.is_some() {
+            singleton.freezing = singleton
+                .numbers(&known.leased, known.clock.now.boot)
+                .map(Freezing::starting);
         }
         singleton.until = Some(hold.until);
         Ok(Some(hold))
@@ -226,7 +300,8 @@ impl Running {
         if self.singletons.is_empty() && wanted.is_empty() && known.leased.wanted.is_empty() {
             return;
         }
-        let (mut lapsing, mut unprotected) = (BTreeSet::new(), Vec::new());
+        let (mut lapsing, mut frozen, mut unprotected) =
+            (BTreeSet::new(), BTreeSet::new(), Vec::new());
         let now = known.clock.now.boot;
         let longest = known.leased.voters.as_ref().map(Voters::longest);
         let longest = longest.unwrap_or(length::MAX);
@@ -236,25 +311,32 @@ impl Running {
             let Some(task) = task.filter(|task| !task.report.state.is_terminal()) else {
                 return false;
             };
+            let Some(spec) = self.specs.get(id) else {
+                return true;
+            };
+            if singleton.is_adopted && singleton.freezing.is_some() {
+                let grace = || spec.mirror().map_or(GRACE_MAX, |_| Duration::ZERO);
+                singleton
+                    .inherited_until
+                    .get_or_insert_with(|| now + longest + grace());
+            }
             // A prepared task doesn't compete with the one that still runs on another node.
             if task.is_held() && !known.leased.held.contains_key(&singleton.lease) {
                 return true;
             }
             // Nor does a task that waits for a mirror. If this node may mount it, the mirror asks for the leases.
-            if !is_with_runtime(task)
-                && self
-                    .specs
-                    .get(id)
-                    .is_some_and(|spec| self.mirroring.check(known, spec).is_err())
-            {
+            if !is_with_runtime(task) && self.mirroring.check(known, spec).is_err() {
                 return true;
             }
             // The fence hears of no further renewals, so it kills the task. But nobody knows whether that succeeds. So
             // the lease is not given back, and another node can get it only when it has ended.
             let is_stuck = singleton.is_stuck(task, now, has_lost_engine);
             if is_stuck && singleton.has_had_its_time(now, longest) {
-                lapsing.insert(singleton.lease);
-                lapsing.extend(&singleton.companions);
+                // A last copy may have renewed the lease beyond the task's end. Its restore need not wait for a further grace.
+                if singleton.freezing.is_none() || !singleton.is_fenced(now) {
+                    lapsing.insert(singleton.lease);
+                    lapsing.extend(&singleton.companions);
+                }
                 return true;
             }
             *wanted.entry(singleton.lease).or_default() |= singleton.is_adopted;
@@ -264,22 +346,26 @@ impl Running {
             if is_stuck || !is_with_runtime(task) {
                 return true;
             }
-            match singleton.hold(&known.leased, now) {
-                Some(hold) if singleton.until < Some(hold.until) => {
-                    singleton.until = Some(hold.until);
-                    let (task, until) = (*id, hold.until);
-                    out.effects.push_back(Effect::Extend { task, until });
-                }
-                Some(_) => {}
-                // The fence of an adopted task knows how long the lease of the last run lasts.
-                None if singleton.until.is_none() => {}
-                None => unprotected.push(*id),
+            unprotected.extend(
+                singleton
+                    .renew(known, out, task, spec)
+                    .map(|why| (*id, why)),
+            );
+            if singleton.freezing.is_some() && singleton.is_fenced(now) && !task.is_stopping() {
+                frozen.insert(task.slot_key());
             }
             true
         });
         (known.leased.wanted, known.leased.lapsing) = (wanted, lapsing);
-        for id in unprotected {
-            let why = "this node can't renew the service's lease";
+        if frozen != known.leased.frozen {
+            tracing::warn!(
+                tasks = frozen.len(),
+                "the number of tasks that are frozen for lack of a lease has changed"
+            );
+            known.leased.frozen = frozen;
+            known.revisions.own += 1;
+        }
+        for (id, why) in unprotected {
             self.stop_task(known, out, id, why);
         }
     }
@@ -335,6 +421,7 @@ mod tests {
         known.tasks.own.insert(ran_since(BOT.0, 0));
         let mut running = Running::new(Duration::ZERO);
         running.note_singleton(BOT, Slot::Number(1), &spec(), true);
+        running.specs.insert(BOT, spec().into());
         (running, known, out)
     }
 

@@ -13,20 +13,38 @@ const RECENT_MAX: usize = 32;
 /// The last root digests of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct Heard {
-    earlier: FxHashMap<NodeId, Heartbeat>,
+    earlier: FxHashMap<NodeId, (Heartbeat, u64)>,
     /// The oldest first.
-    recent: Vec<(NodeId, Heartbeat)>,
+    recent: Vec<(NodeId, (Heartbeat, u64))>,
+    /// Counts the digests. Each is stored with its number.
+    count: u64,
 }
 
 impl Heard {
     pub(crate) fn insert(&mut self, peer: NodeId, roots: Heartbeat) {
-        self.recent.push((peer, roots));
+        self.count += 1;
+        self.recent.push((peer, (roots, self.count)));
         if self.recent.len() == RECENT_MAX {
             self.earlier.extend(self.recent.drain(..));
         }
     }
 
     pub(crate) fn get(&self, peer: &NodeId) -> Option<&Heartbeat> {
+        self.numbered(peer).map(|(roots, _)| roots)
+    }
+
+    /// A mark for [`Self::is_newer`].
+    pub(crate) const fn mark(&self) -> u64 {
+        self.count
+    }
+
+    /// Whether a peer's digests have come after the mark.
+    pub(crate) fn is_newer(&self, peer: &NodeId, mark: u64) -> bool {
+        self.numbered(peer)
+            .is_some_and(|(_, number)| *number > mark)
+    }
+
+    fn numbered(&self, peer: &NodeId) -> Option<&(Heartbeat, u64)> {
         let recent = self.recent.iter().rfind(|(other, _)| other == peer);
         recent
             .map(|(_, roots)| roots)

@@ -105,6 +105,7 @@ impl Assessment {
                 all.iter()
                     .all(|lease| known.leased.held.contains_key(lease))
             });
+            assessment.situation.has_majority &= !assessment.report.is_frozen;
         }
         assessment
     }

@@ -125,6 +125,7 @@ impl Taking {
             held.is_mirrored =
                 *writers == Writers::Unmounted || group.replica_on(known, &known.me()).is_some();
             held.note_health(known, jobs, machine, settings);
+            held.report.is_frozen = !known.leased.frozen.is_disjoint(&group.slots);
             let departs = known.life.is_leaving()
                 || (!held.report.sickness.is_empty()
                     && matches!(
@@ -141,6 +142,7 @@ impl Taking {
             }
             match departs {
                 true if held.is_mirrored => {}
+                false if held.report.is_frozen => {}
                 false if *writers == Writers::Unmounted => held.start_over(known, out, jobs),
                 true => held.make_last_copy(known, out, jobs, settings, *writers),
                 false => held.make_copies(known, out, jobs, settings, *writers),

@@ -25,6 +25,8 @@ use crate::{
 const TURN: Duration = Duration::from_secs(15);
 /// A flush may wait this much longer than a lease lasts.
 const FLUSH_MARGIN: Duration = Duration::from_secs(20);
+/// The same while tasks use the image. They are frozen meanwhile, and go on after a reboot of the router.
+const FROZEN_FLUSH_MARGIN: Duration = Duration::from_secs(600);
 /// The time after which a takeover is written again, because the disk may have failed.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
@@ -347,7 +349,11 @@ impl Image {
                 .voters
                 .as_ref()
                 .map_or(length::DEFAULT, Voters::longest)
-                + FLUSH_MARGIN,
+                + if self.status.attached.is_disjoint(&usage.in_use) {
+                    FLUSH_MARGIN
+                } else {
+                    FROZEN_FLUSH_MARGIN
+                },
         }))
     }
 

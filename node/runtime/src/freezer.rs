@@ -2,26 +2,42 @@
 
 use std::{collections::BTreeSet, fs, io};
 
+use nix::unistd::Pid;
+
 use crate::proc_table::Process;
 
 /// The files that freeze the control groups with a container's name. There is only one, unless a user of this machine has
 /// made a group with the same name.
-pub(super) struct Freezer(BTreeSet<String>);
+pub(crate) struct Freezer(BTreeSet<String>);
 
 impl Freezer {
     /// The freezer of the running container with this full id.
-    pub(super) fn of(id: &str) -> Self {
-        let groups =
-            |process: Process| fs::read_to_string(format!("/proc/{}/cgroup", process.pid)).ok();
-        let all = Process::all().filter_map(groups);
+    pub(crate) fn of(id: &str) -> Self {
+        Self::among(Process::all().map(|process| process.pid), id)
+    }
+
+    /// The same, if some of its processes are known. This is quicker.
+    pub(crate) fn among(processes: impl Iterator<Item = Pid>, id: &str) -> Self {
+        let all =
+            processes.filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/cgroup")).ok());
         Self(all.filter_map(|groups| freezer_file(&groups, id)).collect())
     }
 
-    pub(super) fn freeze(&self) -> io::Result<()> {
+    /// Whether somebody has frozen it. A process that waits for a disk follows before it leaves the kernel.
+    pub(crate) fn is_frozen(&self) -> bool {
+        let mut states = self
+            .0
+            .iter()
+            .filter_map(|file| fs::read_to_string(file).ok())
+            .peekable();
+        states.peek().is_some() && states.all(|state| !matches!(state.trim(), "THAWED" | "0"))
+    }
+
+    pub(crate) fn freeze(&self) -> io::Result<()> {
         self.write("FROZEN", "1")
     }
 
-    pub(super) fn thaw(&self) -> io::Result<()> {
+    pub(crate) fn thaw(&self) -> io::Result<()> {
         self.write("THAWED", "0")
     }
 
@@ -43,7 +59,12 @@ impl Freezer {
 
 /// The file that freezes a container, if a process belongs to it. `groups` is the text of `/proc/PID/cgroup`.
 fn freezer_file(groups: &str, id: &str) -> Option<String> {
-    let scope = format!("docker-{id}.scope");
+    let names = [
+        id.to_owned(),
+        format!("docker-{id}.scope"),
+        format!("libpod-{id}.scope"),
+        format!("libpod-{id}"),
+    ];
     let group = |controller: &str| {
         let mut lines = groups
             .lines()
@@ -52,7 +73,7 @@ fn freezer_file(groups: &str, id: &str) -> Option<String> {
         let parts = Vec::from_iter(path.split_terminator('/'));
         let last = parts
             .iter()
-            .position(|part| *part == id || *part == scope)?;
+            .position(|part| names.iter().any(|name| name == part))?;
         Some(parts[..=last].join("/"))
     };
     Some(match group("freezer") {
