@@ -21,6 +21,8 @@ const FULL_PERCENT: u64 = 70;
 /// `s_state` in the superblock, and its flag `EXT4_ERROR_FS`.
 const STATE_OFFSET: u64 = 1_024 + 0x3a;
 const HAS_ERRORS: u8 = 2;
+/// A link that is made and removed, to see whether ext4 takes writes. It needs no free block.
+const PROBE: &str = "probe";
 
 /// The size of a new image for data of so many bytes.
 #[must_use]
@@ -86,6 +88,8 @@ pub(crate) struct Mount {
     file: PathBuf,
     /// The loop device. It ends with the mount.
     device: String,
+    /// The number of errors of ext4 at the last write that has succeeded.
+    errors: Option<String>,
 }
 
 impl Mount {
@@ -116,15 +120,25 @@ impl Mount {
             point,
             file,
             device,
+            errors: Some("0\n".to_owned()),
         })
     }
 
     /// Fails if ext4 has given up after an error.
-    pub(crate) fn flush(&self) -> Result<(), Error> {
+    pub(crate) fn flush(&mut self) -> Result<(), Error> {
         if rustix::fs::statvfs(&self.point)
             .is_ok_and(|usage| usage.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY))
         {
             return Err(Error::ReadOnly);
+        }
+        // Linux 6.12 keeps such a mount writable, and lets flushes succeed. Only a write tells.
+        let name = self.device.trim_start_matches("/dev/");
+        let errors = fs::read_to_string(format!("/sys/fs/ext4/{name}/errors_count")).ok();
+        if errors != self.errors {
+            let probe = self.point.join(PROBE);
+            run("sh", &["-c", r#"ln -sfn . "$0" && rm "$0""#], &[&probe])
+                .map_err(|_| Error::ReadOnly)?;
+            self.errors = errors;
         }
         run("sync", &["-f"], &[&self.point]).map(drop)
     }
@@ -153,7 +167,7 @@ impl Mount {
         run("resize2fs", &[], &[&self.device]).map(drop)
     }
 
-    pub(crate) fn end(self) -> Result<(), Error> {
+    pub(crate) fn end(mut self) -> Result<(), Error> {
         self.flush()?;
         run("umount", &["--lazy"], &[&self.point, &self.file]).map(drop)
     }

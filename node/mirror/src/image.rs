@@ -54,10 +54,9 @@ impl Image {
             drop_header(folder)?;
             fs::write(folder.join(README.0), README.1)?;
             File::create(folder.join(FILE))?;
-            folder
-                .ancestors()
-                .take(3)
-                .try_for_each(|path| File::open(path)?.sync_all())?;
+            [".", "..", "../.."]
+                .iter()
+                .try_for_each(|above| File::open(folder.join(above))?.sync_all())?;
         }
         let file = File::options()
             .read(true)

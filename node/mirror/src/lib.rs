@@ -20,6 +20,7 @@ mod frame;
 mod header;
 mod image;
 pub mod needs;
+mod pinned;
 mod primary;
 mod process;
 mod replica;

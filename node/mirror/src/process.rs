@@ -16,6 +16,7 @@ use crate::{
     device::{self, Disk},
     filesystem::{self, Mount},
     image, locked,
+    pinned::Pinned,
     primary::Primary,
     replica::Replica,
 };
@@ -26,6 +27,7 @@ const FLUSH_EVERY: Duration = Duration::from_secs(1);
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 struct Helper {
+    pinned: Pinned,
     place: Place,
     replica: Replica,
     primary: OnceLock<Arc<Primary>>,
@@ -61,8 +63,9 @@ fn start(place: &Place) -> Result<Option<Arc<Helper>>, Error> {
         })
     }));
     filesystem::clean_up(place);
-
+    let (pinned, place) = Pinned::enter(place)?;
     let helper = Arc::new(Helper {
+        pinned,
         place: place.clone(),
         replica: Replica::new(place.disk.clone())?,
         primary: OnceLock::new(),
@@ -140,6 +143,7 @@ impl Helper {
 
     fn work(&self) -> Result<(), Error> {
         loop {
+            self.pinned.check()?;
             match self.order() {
                 Some(Order::Serve(service)) => {
                     if let Some(claim) = service.claim.clone()
@@ -187,7 +191,8 @@ impl Helper {
             }
             locked(&self.status).is_mounted = mount.is_some();
             locked(&self.status).image.trouble = failure.clone().map(|(_, words)| words);
-            mount.iter().try_for_each(Mount::flush)?;
+            mount.iter_mut().try_for_each(Mount::flush)?;
+            self.pinned.check()?;
             thread::park_timeout(FLUSH_EVERY);
         }
         locked(&self.status).is_mounted = false;
