@@ -34,6 +34,9 @@ const HEARTBEATS_PER_TIMEOUT: u32 = 4;
 /// The heartbeat interval if systemd has no watchdog for this agent.
 const NEVER: Duration = Duration::from_secs(86_400);
 
+/// Each heartbeat of a stopping agent asks for this much more time. The agent limits its stop itself.
+const STOP_EXTENSION_MICROS: u32 = 60_000_000;
+
 enum Message {
     Ready,
     Alive,
@@ -226,10 +229,15 @@ fn stop_listening(socket: &impl AsFd) {
 
 /// Sends the messages to systemd in order, until all senders are dropped.
 fn tell(queue: &Receiver<Message>) {
-    let mut has_failed = false;
+    let (mut has_failed, mut is_stopping) = (false, false);
     while let Ok(message) = queue.recv() {
+        is_stopping |= matches!(message, Message::Stopping);
         let told = match &message {
             Message::Ready => sd_notify::notify(&[NotifyState::Ready]),
+            Message::Alive if is_stopping => sd_notify::notify(&[
+                NotifyState::Watchdog,
+                NotifyState::ExtendTimeoutUsec(STOP_EXTENSION_MICROS),
+            ]),
             Message::Alive => sd_notify::notify(&[NotifyState::Watchdog]),
             Message::Stopping => sd_notify::notify(&[NotifyState::Stopping]),
             Message::Status(sentence) => sd_notify::notify(&[NotifyState::Status(sentence)]),

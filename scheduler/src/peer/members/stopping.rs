@@ -1,6 +1,6 @@
 //! Stops this node: either with its tasks, which other nodes take over, or only its agent, while the tasks continue.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::evicting::Evicting;
 use crate::{
@@ -13,8 +13,11 @@ use crate::{
 
 /// The time for sending the last messages.
 const LAST_WORDS: Duration = Duration::from_millis(300);
-/// The time that tasks have to stop after the leave limit.
+/// The least time that tasks have to stop after the leave limit, and the most. systemd ends any shutdown after 30 minutes.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
+const GRACES_MAX: Duration = Duration::from_secs(20 * 60);
+/// The time for the last copies after that.
+const LAST_COPY_LIMIT: Duration = Duration::from_secs(300);
 
 /// When this node stops, it stores silences that have grown by at least this much.
 const SILENCE_WORTH_KEEPING: Duration = Duration::from_secs(600);
@@ -32,6 +35,7 @@ pub(crate) fn stop_with_tasks(known: &mut Knowledge, out: &mut Outbox, evicting:
         Duration::ZERO
     };
     let leaves_at = now.saturating_add(limit);
+    let gives_up_at = leaves_at.saturating_add(time_to_stop(known));
     begin_stopping(
         &mut known.life,
         out,
@@ -40,10 +44,42 @@ pub(crate) fn stop_with_tasks(known: &mut Knowledge, out: &mut Outbox, evicting:
             phase: Phase::Leaving,
             leaves_at: Some(leaves_at),
             ends_at: None,
-            gives_up_at: leaves_at.saturating_add(STOP_LIMIT),
+            gives_up_at,
             has_ended: false,
         },
     );
+}
+
+/// The time for stopping the tasks, which may wait for each other, and for the last copies after that.
+fn time_to_stop(known: &Knowledge) -> Duration {
+    let services = known.desired.catalog.services();
+    let specs = known
+        .tasks
+        .own
+        .live()
+        .filter_map(|task| services.get(&task.report.service))
+        .map(|one| &one.spec);
+    let (mut graces, mut copying) = (BTreeMap::<_, Duration>::new(), Duration::ZERO);
+    for spec in specs {
+        let (app, grace) = (
+            graces.entry(spec.stack()).or_default(),
+            spec.container().stop_grace(),
+        );
+        *app = if spec.stack().is_some() {
+            app.saturating_add(grace)
+        } else {
+            grace.max(*app)
+        };
+        if spec.copies().is_some() && spec.mirror().is_none() {
+            copying = LAST_COPY_LIMIT;
+        }
+    }
+    graces
+        .into_values()
+        .max()
+        .unwrap_or_default()
+        .clamp(STOP_LIMIT, GRACES_MAX)
+        + copying
 }
 
 /// Starts to stop only the agent.

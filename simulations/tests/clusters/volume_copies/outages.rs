@@ -145,3 +145,17 @@ fn only_a_protected_task_without_restarts_runs_again_after_a_power_cut() {
     world.boot(0);
     assert_eq!(counts(&mut world), [1, 1, 0]);
 }
+
+#[test]
+fn the_last_copy_waits_for_a_long_grace_period() {
+    let (mut world, _) = with_uncopied_write(6);
+    let mut slow = spec(DB, &[("every", "1h")]);
+    slow["TaskTemplate"]["ContainerSpec"]["StopGracePeriod"] = json!(600_000_000_000_u64);
+    let order = update(&mut world, 0, &slow);
+    ordered(&mut world, 0, order);
+    pass(&mut world, SECOND * 30);
+    world.runtime.stop = SECOND * 590..=SECOND * 590;
+    world.leave(0);
+    let new = restored(&mut world, SECOND * 700);
+    assert!(copies(&mut world, new).restore.unwrap().is_lossless());
+}
