@@ -8,7 +8,7 @@ use std::path::{Component, Path};
 
 use serde::{Deserialize, Serialize};
 
-use super::ServiceSpec;
+use super::{Mount, MountType, ServiceSpec};
 
 /// These paths, and those below them, are parts of every machine.
 const SYSTEM_TREES: [&str; 26] = [
@@ -53,6 +53,20 @@ const SYSTEM_ROOTS: [&str; 10] = [
     "/var/log",
 ];
 
+const COMMON_ROOTS: [&str; 11] = [
+    "/home",
+    "/media",
+    "/mnt",
+    "/opt",
+    "/root",
+    "/srv",
+    "/usr/local",
+    "/usr/share",
+    "/var/cache",
+    "/var/lib",
+    "/var/tmp",
+];
+
 /// A folder or file with a home. Bind mounts of this path, or of a path below it, use the data at that home.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
@@ -85,6 +99,23 @@ impl Folder {
                 || SYSTEM_ROOTS.iter().any(|root| path == Path::new(root)))
     }
 
+    /// Whether a path belongs to the machine as a whole, although apps may have their data below it.
+    #[must_use]
+    pub fn is_common_root(path: &Path) -> bool {
+        Self::is_of_system(&path.to_string_lossy())
+            || COMMON_ROOTS.iter().any(|root| path == Path::new(root))
+            || path.parent() == Some(Path::new("/home"))
+    }
+
+    /// Whether a bind mount of another app shares the folder at `path`. A view from above, as of a backup program, does not.
+    #[must_use]
+    pub fn is_shared_by(path: &Path, mount: &Mount) -> bool {
+        let source = Path::new(&mount.source);
+        mount.kind == MountType::Bind
+            && (source.starts_with(path)
+                || (path.starts_with(source) && !mount.read_only && !Self::is_common_root(source)))
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         self.path.starts_with('/')
             && Path::new(&self.path)
@@ -99,6 +130,36 @@ impl ServiceSpec {
     /// The label that asks for homes for folders and for volumes without a name. Its value is `all`, or their paths with
     /// commas in between. The API adds the mounts that this needs.
     pub const KEEP_LABEL: &'static str = "shoal.keep";
+
+    /// Whether its tasks write to one of its folders, and that has copies.
+    #[must_use]
+    pub fn protects(&self, folder: &Folder) -> bool {
+        let is_written = self
+            .binds()
+            .any(|mount| !mount.read_only && Path::new(&mount.source).starts_with(&folder.path));
+        folder.moves && is_written && self.copies().is_some()
+    }
+
+    fn binds(&self) -> impl Iterator<Item = &Mount> {
+        self.container()
+            .mounts
+            .iter()
+            .filter(|mount| mount.kind == MountType::Bind)
+    }
+
+    /// Whether its tasks use the files in another app's folder.
+    pub(crate) fn shares(&self, folder: &Folder) -> bool {
+        let is_elsewhere = |path: &Path| {
+            self.extras()
+                .folders
+                .iter()
+                .any(|own| path.starts_with(&own.path) && own.node != folder.node)
+        };
+        self.binds().any(|mount| {
+            Folder::is_shared_by(folder.path.as_ref(), mount)
+                && !is_elsewhere(mount.source.as_ref())
+        })
+    }
 
     /// Whether [`Self::KEEP_LABEL`] covers a path. It may also name the target at which the path is mounted.
     #[must_use]

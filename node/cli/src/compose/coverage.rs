@@ -1,35 +1,17 @@
 //! Decides which folders outside of its own a project's copies cover.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::Path, time::Duration};
 
 use futures_util::future::join_all;
 use nix::sys::statfs::statfs;
 use shoal_api_types::{jobs::DataJob, objects::Service};
 use shoal_client::error::CliError;
 use shoal_options::size;
-use shoal_scheduler::spec::MountType;
+use shoal_scheduler::spec::{Folder, Mount, MountType};
 
 use super::{cluster::Cluster, copies::ProjectCopies};
 use crate::{format::words::harmless, restoring::job, session::Session};
 
-/// Folders that belong to the machine as a whole, although apps may have their data below them.
-const ROOTS: [&str; 11] = [
-    "/home",
-    "/media",
-    "/mnt",
-    "/opt",
-    "/root",
-    "/srv",
-    "/usr/local",
-    "/usr/share",
-    "/var/cache",
-    "/var/lib",
-    "/var/tmp",
-];
 /// Folders that belong to the machine with all that is in them.
 const TREES: [&str; 11] = [
     "/etc/apt",
@@ -78,8 +60,8 @@ enum Exclusion {
 pub(super) struct Coverage {
     /// How many more bytes each standby machine has room for. `None`: not known.
     room: Option<u64>,
-    /// The sources of other apps' bind mounts, each with its service.
-    foreign: Vec<(PathBuf, String)>,
+    /// Other apps' bind mounts, each with its service.
+    foreign: Vec<(Mount, String)>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -115,7 +97,7 @@ impl Coverage {
                 let binds = one.spec.container().mounts.iter().filter(|mount| {
                     mount.kind == MountType::Bind && !is_of_system(mount.source.as_ref())
                 });
-                binds.map(|mount| (PathBuf::from(&mount.source), one.spec.name.clone()))
+                binds.map(|mount| (mount.clone(), one.spec.name.clone()))
             });
         Ok(Self {
             room: rooms.into_iter().rev().take(copies.count()).min(),
@@ -144,7 +126,7 @@ impl Coverage {
         if let Some((_, service)) = self
             .foreign
             .iter()
-            .find(|(other, _)| other.starts_with(folder) || folder.starts_with(other))
+            .find(|(other, _)| Folder::is_shared_by(folder, other))
         {
             return Err(Exclusion::Shared(service.clone()));
         }
@@ -174,10 +156,7 @@ impl Coverage {
 }
 
 fn is_of_system(path: &Path) -> bool {
-    shoal_scheduler::spec::Folder::is_of_system(&path.to_string_lossy())
-        || ROOTS.iter().any(|root| path == Path::new(root))
-        || TREES.iter().any(|tree| path.starts_with(tree))
-        || path.parent() == Some(Path::new("/home"))
+    Folder::is_common_root(path) || TREES.iter().any(|tree| path.starts_with(tree))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ pub(super) mod plan;
 mod revisions;
 pub(super) mod tasks;
 mod unprotected;
+mod voting_zone;
 
 use std::time::Duration;
 

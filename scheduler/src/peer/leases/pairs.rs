@@ -20,7 +20,7 @@ const LEVEL: u32 = 4;
 impl Leases {
     /// The other one of the two machines, if both are up and can vote.
     pub(super) fn partner(&self, known: &Knowledge) -> Option<VoterId> {
-        let both: [NodeId; 2] = self.scope.candidates(&known.desired).try_into().ok()?;
+        let both: [NodeId; 2] = self.scope.candidates(known).try_into().ok()?;
         let other = both[1 - both.iter().position(|node| *node == known.me())?];
         let is_fit = |node: &NodeId| {
             known.is_eligible(node) && !known.nodes.data_of(&known.clock, node).has_bad_disk

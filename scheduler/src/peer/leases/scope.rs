@@ -33,12 +33,13 @@ impl Scope {
         }
     }
 
-    /// The nodes from which voters are chosen. The cluster's are in its centre, which all zones can dial. If that has no manager,
+    /// The nodes from which voters are chosen. The cluster's are in [one zone](Knowledge::voting_zone). If that has no manager,
     /// they are in the zone with the most.
-    pub(super) fn candidates(&self, desired: &Desired) -> Vec<NodeId> {
+    pub(super) fn candidates(&self, known: &Knowledge) -> Vec<NodeId> {
+        let desired = &known.desired;
         let nodes = desired
             .catalog
-            .nodes_in(self.zone().unwrap_or(desired.catalog.centre()));
+            .nodes_in(self.zone().unwrap_or_else(|| known.voting_zone()));
         let trusted = Vec::from_iter(
             nodes
                 .iter()

@@ -241,7 +241,7 @@ impl Leases {
             voters.members.len() <= 2 && known.life.is_leaving() && has_singletons(&known.desired);
         // A node that has just booted grants nothing for the length of a lease.
         let after_boot = voters.length.clamp(STEADY_AFTER_ALONE, STEADY_AFTER);
-        let nodes = self.scope.candidates(&known.desired);
+        let nodes = self.scope.candidates(known);
         let steady_after = match voters.members.len() {
             1 if nodes.len() > 2
                 && self

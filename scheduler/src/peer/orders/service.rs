@@ -61,6 +61,7 @@ fn create(
     voters::check_singleton(&known.desired, &known.leased, &spec)?;
     publishing::check(&known.desired, &spec, None, &ports)?;
     check_references(&known.desired, &spec, None)?;
+    super::volume::other_apps::check(&known.desired, &spec, None)?;
     let id = new_id();
     let given_ports = publishing::choose(&known.desired, id, &spec, &ports)?;
     let created_at = u64::try_from(known.clock.now.wall.as_millis()).unwrap_or(u64::MAX);
@@ -106,6 +107,7 @@ fn create(
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));
+    draft.warnings.extend(known.distant_voters_warning(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }
@@ -132,6 +134,7 @@ pub(super) fn draft_update(
     let ports = known.desired.catalog.ports();
     publishing::check(&known.desired, &spec, Some(id), &ports)?;
     check_references(&known.desired, &spec, Some(id))?;
+    super::volume::other_apps::check(&known.desired, &spec, Some(&service.spec))?;
     let given_ports = publishing::choose(&known.desired, id, &spec, &ports)?;
     let is_job = spec.mode.is_job();
     // `docker stack deploy` sends all services each time. Unchanged jobs must not run again.
@@ -187,6 +190,7 @@ pub(super) fn draft_update(
     draft
         .warnings
         .extend(voters::few_voters_warning(known, &spec));
+    draft.warnings.extend(known.distant_voters_warning(&spec));
     let sites = site::warnings(&known.desired, &spec, &ports);
     Ok(with_warnings(draft, &spec, sites))
 }

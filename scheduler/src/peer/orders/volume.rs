@@ -6,6 +6,7 @@ pub(in crate::peer) mod group;
 pub(in crate::peer) mod listing;
 pub(in crate::peer) mod mirrors;
 pub(in crate::peer) mod moving;
+pub(in crate::peer) mod other_apps;
 pub(in crate::peer) mod ownership;
 pub(super) mod renaming;
 pub(super) mod sharing;

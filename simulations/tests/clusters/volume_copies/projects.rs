@@ -158,3 +158,58 @@ fn a_round_that_ends_late_is_not_repeated_while_its_records_are_being_stored() {
     pass(&mut world, SECOND * 120);
     assert_eq!(count(&world), before.map(|count| count + 1));
 }
+
+/// Creates an app of one service that has a folder of the first machine. Returns the cluster's answer.
+fn add_with_folder(world: &mut World, name: &str, path: &str) -> String {
+    let (mut spec, node) = (spec(name, &[]), world.machines[0].id().to_string());
+    let container = &mut spec["TaskTemplate"]["ContainerSpec"];
+    let (mut anchor, target) = (container["Mounts"][0].take(), format!("/.shoal/{name}"));
+    (anchor["Source"], anchor["Target"]) = (json!(name), json!(target));
+    container["Mounts"] = json!([anchor, {"Type": "bind", "Source": path, "Target": "/photos"}]);
+    container["Image"] = json!(name);
+    spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.feature==compose"]);
+    let extras =
+        json!({"Folders": [{"Path": path, "Node": node, "Anchor": target, "Moves": true}]});
+    spec["Labels"] = json!({"com.docker.stack.namespace": name, "shoal.first-home": node, "shoal.container": extras.to_string()});
+    let ticket = world.order(
+        0,
+        Order::CreateService {
+            spec_json: spec.to_string(),
+        },
+    );
+    let answer = format!("{:?}", world.outcome(0, ticket));
+    world.run_for(SECOND * 60);
+    answer
+}
+
+#[test]
+fn data_stays_with_another_app_that_uses_its_folder() {
+    for (path, is_shared) in [
+        ("/srv/media/photos", true),
+        ("/srv/media/photos/inbox", true),
+        ("/srv/media", true),
+        ("/srv/media/photos2", false),
+    ] {
+        let mut world = shop(1);
+        add_with_folder(&mut world, "gallery", "/srv/media/photos");
+        let answer = add_with_folder(&mut world, "sync", path);
+        assert_eq!(answer.contains("both wait for n1"), is_shared, "{answer}");
+        world.cut_power(0);
+        world.run_for(SECOND * 90);
+        assert_eq!(
+            world.running_tasks("gallery").is_empty(),
+            is_shared,
+            "{path}"
+        );
+        world.boot(0);
+        world.change_facts(0, |facts| facts.runtimes.push("docker".into()));
+        world.run_for(SECOND * 60);
+        assert!(world.runs_exactly("gallery", 1));
+        let answer = add_with_folder(&mut world, "late", "/srv/media/photos/new");
+        assert_eq!(
+            answer.contains("Bring it back first"),
+            !is_shared,
+            "{answer}"
+        );
+    }
+}

@@ -247,6 +247,9 @@ impl Group {
                 "{name} takes no new tasks. To change that: shoal node update --availability active {name}"
             ));
         }
+        if let Some(tie) = self.tie(desired) {
+            return Some(tie);
+        }
         let services = self.slots.iter();
         let mut services = services.filter_map(|slot| desired.catalog.services().get(&slot.0));
         if let Some(service) = services.find(|one| !placement::may_run(&one.spec, to, node)) {

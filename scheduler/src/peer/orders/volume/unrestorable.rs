@@ -7,6 +7,7 @@ pub(in crate::peer::orders) fn warnings(known: &Knowledge, spec: &ServiceSpec) -
         lack_of_machines(known, spec),
         unfenced_writer(known, spec),
         lack_of_pause(spec),
+        super::other_apps::warning(&known.desired, spec),
     ];
     all.into_iter().flatten().collect()
 }
