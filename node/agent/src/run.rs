@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{ended::Next, one_run::run_once, watching};
-use crate::system::{log, signals::Signals};
+use crate::system::{log, own_disk, signals::Signals};
 
 /// How often to check whether the port is free.
 const PORT_LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -36,7 +36,11 @@ pub async fn run(mut args: AgentArgs) -> Result<(), Failure> {
     shoal_host::descriptors::raise();
     let systemd = Systemd::of_environment()?;
     shoal_host::priority::raise(systemd.is_there());
+    own_disk::wait(&args.data_dir, args.api.path(), &systemd).await;
     let _lock = DirectoryLock::take(&args.data_dir).map_err(|error| error.to_string())?;
+    if let Err(error) = own_disk::remember(&args.data_dir) {
+        tracing::debug!(%error, "can't note the disk of the data directory");
+    }
     migrate(&args.data_dir)
         .map_err(|error| format!("can't migrate the data directory: {error}"))?;
     args.join = token_text(&args)?;

@@ -172,6 +172,8 @@ pub enum DataJob {
     IsChosenHome { volume: String },
     /// Answer: nothing, once the node's tasks have the files of the edit with this id.
     AwaitEdit { secret: String },
+    /// Let whatever is in the place of a volume or its folder count as its data. The answer is empty.
+    Accept { volume: String },
 }
 
 /// Why a snapshot was made outside of the regular copies.

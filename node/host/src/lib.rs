@@ -11,6 +11,7 @@ pub mod http_client;
 pub mod http_server;
 pub mod in_use;
 pub mod last_words;
+pub mod mount_table;
 pub mod own_binary;
 pub mod priority;
 pub mod replace;

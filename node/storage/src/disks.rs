@@ -33,7 +33,7 @@ pub(crate) enum Defect {
     Unreadable,
 }
 
-fn is_damage(error: &io::Error) -> bool {
+pub(crate) fn is_damage(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),
         Some(libc::EIO | libc::EUCLEAN | libc::EBADMSG)
@@ -104,7 +104,7 @@ pub(crate) fn bad_file(path: &Path) -> Option<PathBuf> {
     walked.is_err_and(|error| is_damage(&error)).then_some(bad)
 }
 
-fn device_of(path: &Path) -> Option<String> {
+pub(crate) fn device_of(path: &Path) -> Option<String> {
     let device = path.metadata().ok()?.dev();
     Some(format!("{}:{}", major(device), minor(device)))
 }

@@ -161,6 +161,7 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
         DataJob::CheckLeavingMirror { volumes } => {
             json!(crate::mirrored::fitness::check_leaving(shared, volumes).await?)
         }
+        DataJob::Accept { volume } => json!(shared.accept(&volume).await?),
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

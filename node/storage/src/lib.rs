@@ -16,6 +16,7 @@ mod digest;
 mod disks;
 mod doing_jobs;
 mod edits;
+mod examining;
 mod files;
 pub mod images;
 mod locating;
@@ -32,12 +33,14 @@ mod sending;
 mod serving;
 mod sharing;
 mod snapshots;
+mod stop_order;
 pub mod store;
 mod survey;
 mod upkeep;
 pub mod vault;
 mod watching;
 mod wire;
+mod write_probe;
 mod zones;
 
 use std::{
@@ -175,6 +178,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Storage {
     /// Must be called within the Tokio runtime that is to do the work. The work ends when `stop` is cancelled.
     pub fn start(settings: StorageSettings, stop: CancellationToken) -> Self {
+        shoal_runtime::process::end_background();
         // This fails if the folder does not exist.
         let _ = std::fs::remove_dir_all(settings.data_dir.join(SCRATCH));
         let (findings, unread_findings) = mpsc::channel(FINDINGS_MAX);

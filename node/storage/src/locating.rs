@@ -7,6 +7,7 @@ use std::{
 
 use shoal_runtime::docker::{EngineRefusal, LocalVolume};
 use shoal_scheduler::{
+    spec::Folder,
     task::ServiceId,
     volume::{CopyFailure, name_on_engine},
 };
@@ -72,16 +73,39 @@ impl Shared {
     pub(crate) async fn existing(&self, name: &str) -> Result<LocalVolume, CopyFailure> {
         let found = self.volume(name).await;
         let found = found.map_err(|refusal| self.engine_failure(refusal))?;
-        if let Some(folder) = found.as_ref().and_then(LocalVolume::unmounted_folder) {
+        if let Some(mismatch) = found.as_ref().and_then(LocalVolume::mismatch) {
             return Err(CopyFailure::lasting(format!(
-                "the disk with {} is not mounted on {}",
-                folder.display(),
+                "on {}, {}",
+                self.own_name(),
+                mismatch.advice(name)
+            )));
+        }
+        found.ok_or_else(|| self.missing(name))
+    }
+
+    /// Lets whatever is in the place of a volume or its folder count as its data.
+    pub(crate) async fn accept(&self, name: &str) -> Result<(), CopyFailure> {
+        let found = self
+            .volume(name)
+            .await
+            .map_err(|refusal| self.engine_failure(refusal))?;
+        let found = found.ok_or_else(|| self.missing(name))?;
+        if found.folder().is_none()
+            && found.labels.contains_key(Folder::PATH_LABEL)
+            && !crate::files::is_empty(&found.data).unwrap_or(true)
+        {
+            return Err(CopyFailure::lasting(format!(
+                "the app has gone on with its data on {}. To let it return to an exchanged folder, name that machine with --node. Then use shoal volume move, which keeps the folder's files under another name",
                 self.own_name()
             )));
         }
-        found.ok_or_else(|| {
-            CopyFailure::lasting(format!("volume {name} is missing on {}", self.own_name()))
-        })
+        crate::files::blocking(move || found.accept())
+            .await
+            .map_err(|error| self.file_failure(name, &error))
+    }
+
+    fn missing(&self, name: &str) -> CopyFailure {
+        CopyFailure::lasting(format!("volume {name} is missing on {}", self.own_name()))
     }
 
     /// The names of the volumes whose home is this machine, each with a service that uses it.

@@ -226,11 +226,7 @@ impl Displaced {
                 .await
                 .ok()?
                 != false;
-            if was_moved_away
-                || is_chosen
-                || changed_at > self.restored_at
-                || anchor.unmounted_folder().is_some()
-            {
+            if was_moved_away || is_chosen || changed_at > self.restored_at {
                 tracing::info!(folder = %folder.path, "data stays away from its folder, because a user has moved it or changed the folder");
                 return Some(false);
             }

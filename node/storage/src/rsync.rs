@@ -43,9 +43,15 @@ const TRANSFER: [&str; 4] = [
     "--info=progress2",
     "--no-human-readable",
 ];
-/// A script that runs a command with a mount of the folder `$0` on itself.
-pub(super) const CONFINED: &str =
-    r#"mount --no-mtab --bind -o ro,nodev,nosymfollow "$0" "$0" && exec "$@""#;
+/// Defines the shell function `confine FROM TO`, which mounts a folder so that no link in it is followed. Like Docker, it
+/// includes the disks that are mounted inside. The options of `--rbind` reach only the top.
+pub(super) const CONFINE: &str = r#"confine() {
+mount --no-mtab --rbind -o ro,nodev,nosymfollow "$1" "$2" || return
+findmnt --submounts --raw --noheadings --output TARGET --mountpoint "$2" | { read -r top && while read -r inner; do
+mount --no-mtab --no-canonicalize -o remount,bind,ro,nodev,nosymfollow "$(env printf %b "$inner")" || exit; done; }
+}"#;
+/// After [`CONFINE`], runs a command with a mount of the folder `$0` on itself.
+pub(super) const CONFINED: &str = r#"confine "$0" "$0" && exec "$@""#;
 /// A shell's exit status if a program is missing.
 const MISSING: i32 = 127;
 /// rsync's exit status if it could not copy some files.
@@ -115,6 +121,11 @@ impl Process {
         });
         let process = Self(child.map_err(CopyFailure::lasting)?);
         // The agent has a high priority, which rsync would inherit. If this fails, the copy works all the same.
+        process
+            .0
+            .id()
+            .into_iter()
+            .for_each(shoal_runtime::process::move_to_background);
         let group = process.id().and_then(rustix::process::Pid::from_raw);
         if group.is_some() {
             let _ = rustix::process::setpriority_pgrp(group, 10);
@@ -141,7 +152,7 @@ impl Run<'_> {
     fn command(&self, socket: &Socket, copy_has_hard_links: bool) -> Command {
         let mut command = Command::new("unshare");
         command
-            .args(["--mount", "sh", "-c", CONFINED])
+            .args(["--mount", "sh", "-c", &format!("{CONFINE}\n{CONFINED}")])
             .arg(self.folder)
             .arg("rsync");
         command

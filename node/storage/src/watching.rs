@@ -1,15 +1,12 @@
-//! Tells the peer what endangers the data on this machine: failed disks, and containers that are no tasks.
+//! Tells the peer what endangers the data on this machine: missing data, failed disks, and containers that are no tasks.
 
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use shoal_runtime::docker::LocalVolume;
 use shoal_scheduler::{
-    recovery::{DiskFault, Finding, OtherWriter},
-    task::TaskState,
+    recovery::{Finding, OtherWriter},
+    task::{ServiceId, TaskState},
+    view::ClusterView,
 };
 use tokio::{
     task::spawn_blocking,
@@ -19,7 +16,9 @@ use tokio::{
 use crate::{
     Shared,
     disks::{self, Defect},
+    examining::{Examiner, Usage, fault},
     locked,
+    stop_order::StopOrder,
 };
 
 const PACE: Duration = Duration::from_secs(5);
@@ -30,18 +29,22 @@ pub(crate) async fn run(shared: &Shared) {
     tokio::join!(watch_disks(shared), watch_writers(shared));
 }
 
-fn fault(volume: Option<String>, path: &Path, defect: Defect) -> DiskFault {
-    DiskFault {
-        volume,
-        words: format!("the disk with {} {defect}", path.display()),
-        is_readable: defect != Defect::Unreadable,
-    }
-}
-
 async fn watch_disks(shared: &Shared) {
     let (mut told, mut engine) = (Vec::new(), None);
+    let (mut examiner, mut order, mut overview) = (
+        Examiner::default(),
+        StopOrder::default(),
+        shared.overview.subscribe(),
+    );
     loop {
-        sleep(PACE).await;
+        // A user who has stopped an app may unmount its disk at once.
+        let releasing = async {
+            while overview.changed().await.is_ok() {
+                let names = copied_here(shared);
+                examiner.retain(|name| names.contains(name));
+            }
+        };
+        let _ = timeout(PACE, releasing).await;
         if engine.is_none() {
             engine = shared.engine_folder().await;
         }
@@ -51,17 +54,25 @@ async fn watch_disks(shared: &Shared) {
             let bad = name
                 .as_ref()
                 .and_then(|name| locked(&shared.bad_files).remove(name));
+            let usage = name
+                .as_ref()
+                .map(|name| usage_of(shared, name))
+                .unwrap_or_default();
             let hanging = fault(name.clone(), &path, Defect::Unreadable);
             let mut examining = spawn_blocking(move || {
-                let path = volume.map_or(path, |one| one.contents());
                 let bad = bad.and_then(|file| disks::bad_file(&file));
-                (
-                    bad.as_ref()
-                        .map(|_| Defect::Unreadable)
-                        .or_else(|| disks::defect_at(&path)),
-                    path,
-                    bad,
-                )
+                let found = match volume {
+                    Some(volume) if bad.is_some() => Some(fault(
+                        Some(volume.name.clone()),
+                        &volume.contents(),
+                        Defect::Unreadable,
+                    )),
+                    Some(volume) => examiner.volume(&volume, usage),
+                    None => examiner
+                        .disk(&path)
+                        .map(|defect| fault(None, &path, defect)),
+                };
+                (examiner, found, bad)
             });
             let examined = match timeout(ANSWER_TIME_MAX, &mut examining).await {
                 Ok(examined) => examined,
@@ -71,11 +82,27 @@ async fn watch_disks(shared: &Shared) {
                     examining.await
                 }
             };
-            if let Ok((defect, path, bad)) = examined {
-                locked(&shared.bad_files).extend(name.clone().zip(bad));
-                faults.extend(defect.map(|defect| fault(name, &path, defect)));
-            }
+            let (found, bad);
+            (examiner, found, bad) = examined.unwrap_or_default();
+            locked(&shared.bad_files).extend(name.zip(bad));
+            faults.extend(found);
         }
+
+        let own = [
+            shared.data_dir.clone(),
+            shared.copies_folder(),
+            shared.mirrored_folder(),
+        ];
+        order
+            .follow(
+                examiner
+                    .folders()
+                    .into_iter()
+                    .chain(own)
+                    .chain(engine.clone())
+                    .collect(),
+            )
+            .await;
         if faults != told {
             for fault in faults.iter().filter(|fault| !told.contains(fault)) {
                 tracing::warn!(fault = %fault.words, "a disk of this machine has failed");
@@ -86,17 +113,53 @@ async fn watch_disks(shared: &Shared) {
     }
 }
 
-/// The volumes with copies, and the folders of the agent and the engine.
-fn watched(shared: &Shared, engine: Option<PathBuf>) -> Vec<(Option<LocalVolume>, PathBuf)> {
-    let (me, overview) = (shared.me().to_string(), shared.overview.borrow().clone());
-    let names = overview
+/// The names of the volumes with copies whose home is this machine.
+fn copied_here(shared: &Shared) -> BTreeSet<String> {
+    let (me, overview) = (shared.me().to_string(), shared.overview.borrow());
+    // A full image is full on all machines, and its helper reports a failed disk.
+    let own = overview
         .copied
         .iter()
-        // A full image is full on all machines, and its helper reports a failed disk.
-        .filter(|one| one.home == me && one.mirror.is_none())
-        .flat_map(|one| &one.volumes);
-    let volumes = names
-        .filter_map(|name| shared.expected_volume(name))
+        .filter(|one| one.home == me && one.mirror.is_none());
+    own.flat_map(|one| one.volumes.clone()).collect()
+}
+
+fn runs_here(view: &ClusterView, service: ServiceId) -> bool {
+    view.tasks.values().any(|task| {
+        task.node == view.this_node
+            && task.report.service == service
+            && matches!(task.report.state, TaskState::Starting | TaskState::Running)
+    })
+}
+
+fn usage_of(shared: &Shared, volume: &str) -> Usage {
+    let (view, mut usage) = (shared.view.borrow().clone(), Usage::default());
+    for service in view.services.values() {
+        let spec = &service.spec;
+        for mount in spec
+            .container()
+            .mounts
+            .iter()
+            .filter(|one| one.is_local_data() && one.source == volume)
+        {
+            let folder = spec
+                .extras()
+                .folders
+                .into_iter()
+                .find(|one| one.anchor == mount.target);
+            usage.must_exist |= folder.is_none();
+            usage.is_protected |= folder.is_none_or(|folder| spec.protects(&folder));
+            usage.is_running |= runs_here(&view, service.id);
+        }
+    }
+    usage
+}
+
+/// The volumes with copies, and the folders of the agent and the engine.
+fn watched(shared: &Shared, engine: Option<PathBuf>) -> Vec<(Option<LocalVolume>, PathBuf)> {
+    let volumes = copied_here(shared)
+        .into_iter()
+        .filter_map(|name| shared.expected_volume(&name))
         .map(|one| (Some(one.clone()), one.data));
     let folders = [shared.data_dir.clone()].into_iter().chain(engine);
     volumes
@@ -139,13 +202,7 @@ async fn other_writers(shared: &Shared) -> Option<BTreeSet<OtherWriter>> {
         shared.own_volumes(),
         BTreeSet::new(),
     );
-    volumes.retain(|(_, service)| {
-        view.tasks.values().any(|task| {
-            task.node == view.this_node
-                && task.report.service == *service
-                && matches!(task.report.state, TaskState::Starting | TaskState::Running)
-        })
-    });
+    volumes.retain(|(_, service)| runs_here(&view, *service));
     if volumes.is_empty() {
         return Some(found);
     }

@@ -104,3 +104,36 @@ fn a_restart_loses_no_task_or_request_and_a_shutdown_hands_the_tasks_over() {
         log().contains(leaves).then_some(()).ok_or_else(log)
     });
 }
+
+#[test]
+fn the_agent_waits_for_its_disk_and_stops_before_that_disk_and_a_vpn() {
+    let Some(machine) = Machine::boot() else {
+        return;
+    };
+    let node = machine.run("shoal node ls -q");
+    machine.run(r#"set -e; systemctl stop shoal; cd /etc/systemd/system
+        mv /var/lib/shoal /var/usb; mkdir /mnt/my-usb; echo SHOAL_DATA_DIR=/mnt/my-usb >/etc/default/shoal
+        printf '[Mount]\nWhat=/var/usb\nWhere=/mnt/my-usb\nOptions=bind,nofail\n' >'mnt-my\x2dusb.mount'
+        printf '[Service]\nExecStart=sleep 9999\n' >tailscaled.service
+        echo 'ExecStopPost=-sh -c "sleep 2; pgrep -fx sleep.9999 && mountpoint /mnt/my-usb"' >>shoal.service.d/test.conf
+        systemctl daemon-reload; systemctl start /mnt/my-usb; systemctl start shoal
+        systemctl stop shoal; systemctl stop /mnt/my-usb; systemctl start shoal"#);
+    let said = machine.run("! shoal node ls 2>&1");
+    assert!(said.contains("/mnt/my-usb has this node's state"), "{said}");
+    assert_eq!(machine.run("ls -A /mnt/my-usb"), "");
+    machine.run("systemctl start tailscaled; systemctl start /mnt/my-usb");
+    within(SOON * 2, "the same node runs, after the VPN", || {
+        let said = machine.run("shoal node ls -q; systemctl show -p Before tailscaled");
+        (said.starts_with(&node) && said.contains("run-"))
+            .then_some(())
+            .ok_or(said)
+    });
+    let log = || fs::read_to_string(machine.0.join("shoal.log")).unwrap_or_default();
+    machine.run("systemctl poweroff");
+    within(SOON, "both outlast the agent", || {
+        log()
+            .contains("/mnt/my-usb is a mountpoint")
+            .then_some(())
+            .ok_or_else(log)
+    });
+}

@@ -4,6 +4,7 @@ pub(crate) mod alarm;
 pub(crate) mod clock;
 pub(crate) mod facts;
 pub(crate) mod log;
+pub(crate) mod own_disk;
 pub(crate) mod shutdown;
 pub(crate) mod signals;
 pub(crate) mod thread;

@@ -1,5 +1,6 @@
 //! `shoal volume`: manages local volumes, which bind a slot to the node that has its data.
 
+mod accept;
 mod list;
 mod moving;
 
@@ -31,6 +32,8 @@ pub(crate) enum VolumeCommand {
     Release(ReleaseArgs),
     /// Let a slot run on a node with the local volume that was left there
     Adopt(AdoptArgs),
+    /// Go on with a folder that you have exchanged, or without its disk; its next copies have the new files
+    Accept(accept::AcceptArgs),
     /// Remove volumes with their data; refused while a container uses them or a service needs them
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
@@ -90,6 +93,7 @@ pub(crate) async fn run(session: &mut Session, command: VolumeCommand) -> Result
     match command {
         VolumeCommand::Ls { list, zone } => list::run(session, list, &zone).await,
         VolumeCommand::Move(args) => moving::run(session, &args).await,
+        VolumeCommand::Accept(args) => accept::run(session, args).await,
         VolumeCommand::Release(args) => {
             let target = Target::new("/shoal/v1/volumes/release")
                 .with("service", &args.service)

@@ -11,6 +11,8 @@ use std::{
     process::Command,
 };
 
+use shoal_host::mount_table::MountTable;
+
 /// If an anchor stands for a single file, the file has this name in the volume and in snapshots.
 pub const SINGLE_FILE: &str = ".shoal-file";
 /// The beginning of the names of the folders in a mount point with files that returning data has replaced.
@@ -18,9 +20,6 @@ const REPLACED: &str = ".shoal-replaced-";
 
 /// The only file of an empty folder that has arrived in an anchor. It is removed before a task starts.
 pub(super) const EMPTY: &str = ".shoal-empty";
-
-/// With this file, a user says that a folder is no longer meant to be a mount point.
-pub(super) const NO_DISK: &str = ".shoal-no-disk";
 
 /// An anchor, by the folder in which the engine keeps the volume's data.
 pub(super) struct Anchor<'a>(pub(super) &'a Path);
@@ -67,24 +66,9 @@ impl Anchor<'_> {
         single_file(self.0).unwrap_or_else(|| self.0.to_owned())
     }
 
-    /// This file exists if the folder was a mount point when a task last got it.
-    fn mount_note(&self) -> PathBuf {
-        self.0.with_file_name("shoal-mounted")
-    }
-
-    /// Whether only the mount point of the folder's disk is there. Programs may have written files into it.
-    pub(super) fn is_unmounted(&self, folder: &Path) -> bool {
-        self.mount_note().exists() && !is_mount_point(folder) && !folder.join(NO_DISK).exists()
-    }
-
-    pub(super) fn note_mount(&self, folder: &Path) -> io::Result<()> {
-        match (is_mount_point(folder), self.mount_note().exists()) {
-            (true, false) => fs::write(self.mount_note(), ""),
-            // The file must not hide the absence of a later disk. It is gone if data has replaced the folder.
-            (false, true) => fs::remove_file(self.mount_note())
-                .map(|()| drop(fs::remove_file(folder.join(NO_DISK)))),
-            _ => Ok(()),
-        }
+    /// Whether data has returned that is not in the folder's place yet.
+    pub(super) fn has_arrived(&self, folder: &Path) -> bool {
+        folder != self.0 && (self.has_data() || Anchor(&beside(folder, ARRIVED)).has_data())
     }
 
     /// Lets the anchor stand for nothing, so that snapshots don't read its folder.
@@ -92,25 +76,13 @@ impl Anchor<'_> {
         remove(&self.link())
     }
 
-    /// Like [`Self::settle`], for a folder that can't be renamed. What it has now goes into a folder inside of it.
-    fn settle_inside(&self, folder: &Path) -> io::Result<Option<PathBuf>> {
-        let mut names = (1..u32::MAX).map(|number| format!("{REPLACED}{number}"));
-        let replaced = names
-            .find(|name| {
-                [folder, self.0]
-                    .iter()
-                    .all(|top| top.join(name).symlink_metadata().is_err())
-            })
-            .map(|name| folder.join(name))
-            .ok_or(io::ErrorKind::AlreadyExists)?;
-        let names = fs::read_dir(folder)?
-            .map(|entry| Ok(entry?.file_name()))
-            .collect::<io::Result<Vec<_>>>()?;
-        fs::create_dir(&replaced)?;
-        for name in names {
-            fs::rename(folder.join(&name), replaced.join(&name))?;
-        }
+    /// Like [`Self::settle`], for a folder that can't be renamed.
+    fn settle_inside(&self, folder: &Path, fixed: &Fixed<'_>) -> io::Result<Option<PathBuf>> {
+        let replaced = fixed.clear(folder, self.0, replaced_beside(folder)?)?;
         copy(self.0, folder)?;
+        for disk in fixed.mounts.inside(folder) {
+            nix::unistd::syncfs(File::open(disk)?)?;
+        }
         let spent = beside(self.0, "spent");
         remove(&spent)?;
         rename(self.0, &spent)?;
@@ -130,11 +102,15 @@ impl Anchor<'_> {
     }
 
     /// Puts data that has returned into the folder's place. Returns the new path of what it replaces. After a crash, the
-    /// next call finishes the work.
-    pub(super) fn settle(&self, folder: &Path) -> io::Result<Option<PathBuf>> {
+    /// next call finishes the work. `in_use`: the paths that running containers have mounted.
+    pub(super) fn settle(&self, folder: &Path, in_use: &[PathBuf]) -> io::Result<Option<PathBuf>> {
         let (arrived, spent) = (beside(folder, ARRIVED), beside(self.0, "spent"));
-        if self.has_data() && is_mount_point(folder) {
-            return self.settle_inside(folder);
+        let fixed = Fixed {
+            mounts: MountTable::read()?,
+            in_use,
+        };
+        if self.has_data() && fixed.has(folder) {
+            return self.settle_inside(folder, &fixed);
         }
         if self.has_data() {
             fs::create_dir_all(folder.parent().unwrap_or(folder))?;
@@ -153,10 +129,7 @@ impl Anchor<'_> {
         }
         fs::create_dir_all(self.0)?;
         remove(&spent)?;
-        let mut names = (1..u32::MAX).map(|number| beside(folder, &format!("replaced-{number}")));
-        let replaced = names
-            .find(|name| !name.exists())
-            .filter(|_| folder.exists());
+        let replaced = Some(replaced_beside(folder)?).filter(|_| folder.exists());
         if let Some(replaced) = &replaced {
             rename(folder, replaced)?;
         }
@@ -175,10 +148,68 @@ fn single_file(folder: &Path) -> Option<PathBuf> {
         .then_some(file)
 }
 
-fn is_mount_point(folder: &Path) -> bool {
-    let [own, above] =
-        [folder, &folder.join("..")].map(|path| path.metadata().map(|found| found.dev()).ok());
-    own.zip(above).is_some_and(|(own, above)| own != above)
+fn unused(name: impl Fn(u32) -> PathBuf, is_taken: impl Fn(&Path) -> bool) -> io::Result<PathBuf> {
+    Ok((1..u32::MAX)
+        .map(name)
+        .find(|name| !is_taken(name))
+        .ok_or(io::ErrorKind::AlreadyExists)?)
+}
+
+fn replaced_beside(folder: &Path) -> io::Result<PathBuf> {
+    unused(
+        |number| beside(folder, &format!("replaced-{number}")),
+        Path::exists,
+    )
+}
+
+/// The folders that must not be renamed. A disk or another app's container would go along with the outdated files.
+struct Fixed<'a> {
+    mounts: MountTable,
+    in_use: &'a [PathBuf],
+}
+
+impl Fixed<'_> {
+    fn has(&self, folder: &Path) -> bool {
+        folder.symlink_metadata().is_ok_and(|found| found.is_dir())
+            && (self.is_disk(folder)
+                || self.mounts.inside(folder).next().is_some()
+                || self.in_use.iter().any(|path| path.starts_with(folder)))
+    }
+
+    /// A subvolume of btrfs is no mount point, but has a device of its own.
+    fn is_disk(&self, folder: &Path) -> bool {
+        let [own, above] =
+            [folder, &folder.join("..")].map(|path| path.metadata().map(|found| found.dev()).ok());
+        own != above || self.mounts.has(folder)
+    }
+
+    /// Moves all that is not fixed from a folder to `aside`, or for a disk into a new folder on it. Returns where it is.
+    /// `new`: the files that will follow.
+    fn clear(&self, folder: &Path, new: &Path, mut aside: PathBuf) -> io::Result<PathBuf> {
+        if self.is_disk(folder) {
+            let is_taken = |name: &Path| {
+                [folder, new]
+                    .iter()
+                    .any(|top| top.join(name).symlink_metadata().is_ok())
+            };
+            aside = folder.join(unused(
+                |number| format!("{REPLACED}{number}").into(),
+                is_taken,
+            )?);
+        }
+        let names = fs::read_dir(folder)?
+            .map(|entry| Ok(entry?.file_name()))
+            .collect::<io::Result<Vec<_>>>()?;
+        fs::create_dir(&aside)?;
+        for name in names {
+            let (path, target) = (folder.join(&name), aside.join(&name));
+            match self.has(&path) {
+                true => drop(self.clear(&path, &new.join(&name), target)?),
+                false => fs::rename(path, target)?,
+            }
+        }
+        Ok(aside)
+    }
 }
 
 fn beside(path: &Path, ending: &str) -> PathBuf {
@@ -216,6 +247,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn returned_data_reaches_the_folder_that_another_container_has_mounted() {
+        let top = tempfile::tempdir().unwrap();
+        let at = |path: &str| top.path().join(path);
+        for (folder, name) in [("_data/inbox", "new"), ("data/inbox", "old")] {
+            fs::create_dir_all(at(folder)).unwrap();
+            fs::write(at(folder).join(name), "").unwrap();
+        }
+        let inode = || at("data/inbox").metadata().unwrap().ino();
+        let before = inode();
+        Anchor(&at("_data"))
+            .settle(&at("data"), &[at("data/inbox")])
+            .unwrap();
+        assert_eq!(inode(), before);
+        assert_eq!(
+            [
+                "data/inbox/new",
+                "data/inbox/old",
+                "data.replaced-1/inbox/old"
+            ]
+            .map(|path| at(path).exists()),
+            [true, false, true]
+        );
+    }
+
+    #[test]
     fn returned_data_replaces_the_folder_whichever_step_a_crash_has_interrupted() {
         let states: [&[(&str, &str)]; 4] = [
             &[("volume/_data", "new"), ("data", "old")],
@@ -246,7 +302,7 @@ mod tests {
             let anchor = Anchor(&at("volume/_data"));
             anchor.point_to(&at("data")).unwrap();
             assert_eq!(read(anchor.contents()), "new");
-            anchor.settle(&at("data")).unwrap();
+            anchor.settle(&at("data"), &[]).unwrap();
             assert_eq!(
                 [read(at("data")), read(at("data.replaced-1"))],
                 ["new", "old"]

@@ -28,6 +28,8 @@ pub struct CopyMark {
     pub is_saved: bool,
 }
 
+const SET_ASIDE: &str = "shoal-set-aside";
+
 fn path_beside(data: &Path) -> PathBuf {
     data.with_file_name("shoal-copy.json")
 }
@@ -55,8 +57,24 @@ impl CopyMark {
         file.sync_all()
     }
 
+    /// Notes the snapshot in which the volume's own data was set aside, if there is one. The note ends with the mark.
+    pub fn note_snapshot(data: &Path, snapshot: Option<&str>) -> io::Result<()> {
+        let mut file = File::create(data.with_file_name(SET_ASIDE))?;
+        file.write_all(snapshot.unwrap_or_default().as_bytes())?;
+        file.sync_all()
+    }
+
+    /// What [`Self::note_snapshot`] has noted.
+    pub fn snapshot_of(data: &Path) -> Option<String> {
+        fs::read_to_string(data.with_file_name(SET_ASIDE))
+            .ok()
+            .filter(|name| !name.is_empty())
+    }
+
     /// Removes the mark, if there is one. It stays removed after a power cut.
     pub(super) fn remove(data: &Path) -> io::Result<()> {
+        // Most volumes have no such note.
+        let _ = fs::remove_file(data.with_file_name(SET_ASIDE));
         let path = path_beside(data);
         match data.parent().filter(|_| path.exists()) {
             Some(folder) => fs::remove_file(path).and_then(|()| File::open(folder)?.sync_all()),

@@ -11,11 +11,12 @@ use bollard::{
     Docker,
     models::{ContainerCreateBody, MountType},
 };
-use shoal_scheduler::spec::Folder;
+use shoal_scheduler::spec::{Folder, ServiceSpec};
 
 use super::{
-    anchor::{Anchor, EMPTY, NO_DISK},
+    anchor::{Anchor, EMPTY},
     error::EngineError,
+    identity::Mismatch,
     watcher::Watcher,
 };
 
@@ -104,8 +105,15 @@ impl Watcher {
             let data = self.anchor_of(docker, &folder).await?.1;
             let data = data.ok_or_else(|| failure(io::ErrorKind::NotFound.into()))?;
             let (wanted, is_own) = (folder.clone(), folder.node == self.launch.node.to_string());
-            let found =
-                tokio::task::spawn_blocking(move || locate(&Anchor(&data), &wanted, is_own)).await;
+            let in_use = match Anchor(&data).has_data() {
+                true => bound_paths(docker).await?,
+                false => Vec::new(),
+            };
+            let own_spec = spec.clone();
+            let found = tokio::task::spawn_blocking(move || {
+                locate(&Anchor(&data), &wanted, is_own, &own_spec, &in_use)
+            })
+            .await;
             let root = found.map_err(io::Error::from).flatten().map_err(failure)?;
             if self.shared.engine.has_another_folder_at(&root).await {
                 return Err(failure(io::Error::other(
@@ -132,8 +140,26 @@ impl Watcher {
     }
 }
 
+/// The paths of this machine that running containers have mounted.
+async fn bound_paths(docker: &Docker) -> Result<Vec<PathBuf>, EngineError> {
+    let all = docker
+        .list_containers(None)
+        .await
+        .map_err(|error| EngineError::of(&error))?;
+    let mounts = all.into_iter().filter_map(|one| one.mounts).flatten();
+    Ok(mounts
+        .filter_map(|mount| Some(mount.source?.into()))
+        .collect())
+}
+
 /// Where this machine has a folder's data. `is_own`: whether this is the folder's own machine.
-fn locate(anchor: &Anchor<'_>, folder: &Folder, is_own: bool) -> io::Result<PathBuf> {
+fn locate(
+    anchor: &Anchor<'_>,
+    folder: &Folder,
+    is_own: bool,
+    spec: &ServiceSpec,
+    in_use: &[PathBuf],
+) -> io::Result<PathBuf> {
     if let Some(files) = anchor.mounted_mirror().filter(|_| folder.moves) {
         return files;
     }
@@ -151,17 +177,24 @@ fn locate(anchor: &Anchor<'_>, folder: &Folder, is_own: bool) -> io::Result<Path
         };
     };
     let _alone = SETTLING.lock().unwrap_or_else(PoisonError::into_inner);
-    if anchor.is_unmounted(&path) {
-        return Err(io::Error::other(format!(
-            "its disk is not mounted. Mount it, or to do without that disk, create the file {}",
-            path.join(NO_DISK).display()
-        )));
+    let (mismatch, is_protected) = (anchor.mismatch(&path), spec.protects(folder));
+    if let Some(mismatch) = mismatch
+        .as_ref()
+        .filter(|one| is_protected || matches!(one, Mismatch::Unmounted(_)))
+    {
+        return Err(io::Error::other(
+            mismatch.advice(folder.anchor.trim_start_matches(Folder::ANCHORS)),
+        ));
+    }
+    // It replaces the folder.
+    if anchor.has_arrived(&path) {
+        anchor.forget_identity()?;
     }
     if folder.moves || anchor.has_data() {
         // Returning data replaces the folder, and not a link to it.
         let path = path.canonicalize().unwrap_or_else(|_| path.clone());
         anchor.point_to(&path)?;
-        if let Some(replaced) = anchor.settle(&path)? {
+        if let Some(replaced) = anchor.settle(&path, in_use)? {
             tracing::info!(folder = %path.display(), kept_as = %replaced.display(), "data has returned to its folder: the outdated files are kept");
         }
     }
@@ -169,7 +202,10 @@ fn locate(anchor: &Anchor<'_>, folder: &Folder, is_own: bool) -> io::Result<Path
         anchor.unlink()?;
     }
     path.metadata()?;
-    anchor.note_mount(&path)?;
+    // Another task must not hide from the writers that the folder was exchanged.
+    if is_protected || !anchor.is_protected(&path) {
+        anchor.remember(&path, is_protected)?;
+    }
     Ok(path)
 }
 

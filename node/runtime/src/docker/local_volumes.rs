@@ -16,7 +16,8 @@ use shoal_scheduler::{
 };
 
 use super::{
-    EngineClient, EngineRefusal,
+    EngineClient, EngineRefusal, Mismatch,
+    anchor::Anchor,
     client::absent,
     error::EngineError,
     image_fit::NoImage,
@@ -39,7 +40,7 @@ pub struct LocalVolume {
 impl LocalVolume {
     /// The folder from which to read its files. It differs from `data` if the volume stands for a folder of this machine.
     pub fn contents(&self) -> PathBuf {
-        super::anchor::Anchor(&self.data).contents()
+        Anchor(&self.data).contents()
     }
 
     /// Prepares a copy that is about to become its data. An empty anchor would stand for the folder's old files.
@@ -55,10 +56,42 @@ impl LocalVolume {
 
     /// The folder for which the volume stands, if its disk is not mounted.
     pub fn unmounted_folder(&self) -> Option<PathBuf> {
-        let anchor = super::anchor::Anchor(&self.data);
-        anchor
-            .folder()
-            .filter(|folder| !anchor.has_data() && anchor.is_unmounted(folder))
+        self.folder().filter(|_| {
+            !Anchor(&self.data).has_data()
+                && matches!(self.mismatch(), Some(Mismatch::Unmounted(_)))
+        })
+    }
+
+    /// Where tasks get its files. `None`: they are in a mirror, or in a folder that is not copied.
+    fn place(&self) -> Option<PathBuf> {
+        let own = || (!self.name.ends_with(Folder::FIXED)).then(|| self.data.clone());
+        self.folder().or_else(own).filter(|_| !self.is_mirrored())
+    }
+
+    /// Why its files are not those that a task last got, if they are not. This blocks.
+    pub fn mismatch(&self) -> Option<Mismatch> {
+        Anchor(&self.data).mismatch(&self.place()?)
+    }
+
+    /// Notes which disks protected data spans now, and which folder has it, unless there is a mismatch. This blocks.
+    pub fn remember(&self) -> std::io::Result<()> {
+        let anchor = Anchor(&self.data);
+        match self
+            .place()
+            .filter(|place| !anchor.has_arrived(place) && self.mismatch().is_none())
+        {
+            // The engine and restores exchange a volume's own folder.
+            Some(place) => anchor.remember(&place, place != self.data),
+            None => Ok(()),
+        }
+    }
+
+    /// Lets whatever is in its place count as its data. Creates a missing folder. This blocks.
+    pub fn accept(&self) -> std::io::Result<()> {
+        if let Some(place) = self.place().filter(|place| !place.exists()) {
+            std::fs::create_dir_all(place)?;
+        }
+        Anchor(&self.data).forget_identity()
     }
 }
 

@@ -171,6 +171,9 @@ impl LocalVolume {
     /// `may_create`: whether a missing folder is new.
     pub fn uncover(&self, folder: Option<&Path>, may_create: bool) -> io::Result<PathBuf> {
         let anchor = Anchor(&self.data);
+        if let Some(mismatch) = self.mismatch().filter(|_| !may_create) {
+            return Err(io::Error::other(mismatch.advice(&self.name)));
+        }
         self.forget_mirror()?;
         if let Some(folder) = folder {
             if may_create && !folder.exists() {
@@ -205,8 +208,9 @@ impl LocalVolume {
 
     fn settle(&self) -> io::Result<()> {
         if let Some(folder) = self.folder() {
+            Anchor(&self.data).forget_identity()?;
             // Both fail unless the folder is empty.
-            let _ = Anchor(&self.data).settle(&folder)?.map(fs::remove_dir);
+            let _ = Anchor(&self.data).settle(&folder, &[])?.map(fs::remove_dir);
             let _ = fs::remove_file(folder.join(EMPTY));
         }
         Ok(())

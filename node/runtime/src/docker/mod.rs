@@ -28,6 +28,7 @@ mod folders;
 mod gate;
 mod given_addresses;
 mod hooks;
+mod identity;
 mod image_fit;
 mod image_source;
 mod images;
@@ -104,6 +105,7 @@ pub use self::{
     copy_mark::CopyMark,
     credentials::{CREDENTIALS_BYTES_MAX, CredentialSource, CredentialStore, Credentials},
     facts::EngineFacts,
+    identity::Mismatch,
     image_source::{ImageSource, Order, Progress},
     labels::LAUNCH,
     local_images::{EngineImages, ImageName, LocalImage},

@@ -120,6 +120,12 @@ impl Watcher {
                     found.name, self.launch.node_name
                 )));
             }
+            if let Some(found) = found
+                .as_ref()
+                .filter(|_| !wanted.target.starts_with(Folder::ANCHORS))
+            {
+                self.check_disk(found)?;
+            }
             match &found {
                 Some(found) if wanted.usage == Usage::Data => {
                     self.check_volume(&wanted, found)?;
@@ -162,6 +168,20 @@ impl Watcher {
             }
         }
         Ok(())
+    }
+
+    /// Refuses the task if a volume is a mount point or a link whose disk is missing.
+    fn check_disk(&self, volume: &Volume) -> Result<(), EngineError> {
+        let data = Path::new(&volume.mountpoint);
+        match super::anchor::Anchor(data).mismatch(data) {
+            Some(mismatch) => Err(EngineError::Refused(format!(
+                "can't use volume {} on {}: {}",
+                volume.name,
+                self.launch.node_name,
+                mismatch.advice(&volume.name)
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Refuses the task if a missing volume must not be created.

@@ -31,6 +31,7 @@ mod stop_signal;
 mod user;
 mod watcher;
 
+pub use cgroup::{end_background, move_to_background};
 use std::{
     collections::BTreeMap,
     ffi::OsString,

@@ -133,9 +133,10 @@ impl ReservedVolumes<'_> {
             Ok(before) if self.lacks_engine => !before.is_same_as(&self.fingerprint().await?),
             _ => false,
         };
-        match !may_be_torn && self.are_in_place().await? {
-            true => captured,
-            false => discard(targets).await,
+        match self.are_in_place().await {
+            Ok(true) if !may_be_torn => captured,
+            // A disk may have gone in the middle.
+            found => found.and(discard(targets).await),
         }
     }
 

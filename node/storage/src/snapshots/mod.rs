@@ -21,6 +21,7 @@ pub(super) mod shadowing;
 
 mod rest;
 pub(super) mod restic;
+mod restic_cache;
 pub(super) mod restic_errors;
 pub(super) mod restoring;
 mod standstill;
@@ -49,19 +50,11 @@ pub(super) async fn work(shared: &Shared, jobs: &[SnapshotJob]) -> Vec<SnapshotR
             restoring::set_aside(shared, &job.slot, &job.volumes, false).await
         }
     };
-    // A takeover replaces no data, so an earlier snapshot does not belong to it.
-    let is_takeover = matches!(job.work, SnapshotWork::SetAside)
-        && job
-            .volumes
-            .iter()
-            .any(|one| shared.has_replica_of(&one.volume.name));
-    vec![done.map(|aside| {
-        if is_takeover {
-            aside
-        } else {
-            restoring::last_aside(shared, &job.slot)
-        }
-    })]
+    // The peer may have missed the result of an earlier attempt.
+    vec![match done {
+        Ok(None) => Ok(restoring::still_aside(shared, &job.volumes).await),
+        other => other,
+    }]
 }
 
 async fn restore(

@@ -23,19 +23,21 @@ use tokio::{
 
 use super::{
     forwarding::forward,
+    restic_cache,
     restic_errors::{NO_REPOSITORY, explain, first_errors, unreadable},
     standstill::standstill,
 };
+use crate::rsync::CONFINE;
 use crate::{Shared, repository::ID_LENGTH};
 
 /// Runs restic with a lower priority than the agent and the tasks.
-const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 19 restic "$@""#;
+const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 39 restic "$@""#;
 /// First mounts each volume below the folder `$0`, under its name. The mounts follow no symbolic link. Otherwise, a
 /// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
 /// Temporary files are in memory, because the disk may be full.
 const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"; export TMPDIR="$0"
 while [ "$1" != -- ]; do at=./$1; mkdir "$at"; if [ -f "$2" ]; then at=$at/$SINGLE_FILE; : >"$at"; fi
-mount --no-mtab --bind -o ro,nodev,nosymfollow "$2" "$at"; shift 2; done; shift; set +e"#;
+confine "$2" "$0/$at"; shift 2; done; shift; set +e"#;
 /// If a connection breaks, the files that restic was sending are lost. By default, it sends five of 16 MiB at a time. So
 /// a slow link that breaks each minute would never finish one.
 const SMALL_STEPS: [&str; 2] = ["--pack-size=4", "--option=rest.connections=2"];
@@ -129,7 +131,16 @@ impl Restic<'_> {
             serde_json::from_slice(&output).map_err(|_| unreadable())?;
         let mut listed = listed.unwrap_or_default();
         listed.sort_by_cached_key(|one| one.time.parse::<jiff::Timestamp>().ok());
+        self.trim_cache(listed.iter().map(|one| one.id.clone()).collect())
+            .await;
         Ok(listed)
+    }
+
+    /// `kept`: the ids of all snapshots that the repository has.
+    pub(super) async fn trim_cache(self, kept: Vec<String>) {
+        let data_dir = self.0.data_dir.clone();
+        // This fails if the agent is stopping.
+        let _ = tokio::task::spawn_blocking(move || restic_cache::trim(&data_dir, &kept)).await;
     }
 
     /// Makes a snapshot. Returns its id.
@@ -272,7 +283,12 @@ impl Restic<'_> {
             let folder = self.0.data_dir.join("volumes");
             std::fs::create_dir_all(&folder)?;
             command
-                .args(["--mount", "sh", "-c", &format!("{WITH_VOLUMES}\n{PLAIN}")])
+                .args([
+                    "--mount",
+                    "sh",
+                    "-c",
+                    &format!("{CONFINE}\n{WITH_VOLUMES}\n{PLAIN}"),
+                ])
                 .arg(folder)
                 .env("SINGLE_FILE", shoal_runtime::docker::SINGLE_FILE);
             command
@@ -296,7 +312,10 @@ impl Restic<'_> {
             .env("RESTIC_REPOSITORY", address)
             .env("RESTIC_PASSWORD", &self.1.password);
         command
-            .env("RESTIC_CACHE_DIR", self.0.data_dir.join("restic-cache"))
+            .env(
+                "RESTIC_CACHE_DIR",
+                self.0.data_dir.join(restic_cache::FOLDER),
+            )
             .env("LC_ALL", "C");
         command
             .stdin(Stdio::piped())
@@ -311,6 +330,10 @@ impl Restic<'_> {
             .command(address, run)
             .and_then(|mut command| command.spawn());
         let mut child = started.map_err(|error| self.can_not_start(&error))?;
+        child
+            .id()
+            .into_iter()
+            .for_each(shoal_runtime::process::move_to_background);
         let pipes = child
             .stdin
             .take()

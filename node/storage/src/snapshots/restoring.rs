@@ -8,11 +8,11 @@ use shoal_api_types::{
     jobs::{PARTIAL_ENDING, partial_name},
     repository::Repository,
 };
-use shoal_runtime::docker::{CopyMark, LocalVolume};
+use shoal_runtime::docker::{CopyMark, LocalVolume, Mismatch};
 use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
 
 use super::{
-    keeping, origin,
+    origin,
     pausing::ReservedVolumes,
     raw_links,
     restic::{Restic, Run},
@@ -295,6 +295,18 @@ pub(crate) async fn set_aside(
             .volume(name)
             .await
             .map_err(|refusal| shared.engine_failure(refusal))?;
+        match found.as_ref().and_then(LocalVolume::mismatch) {
+            // The newest writes may be on that disk.
+            Some(mismatch @ Mismatch::Unmounted(_)) => {
+                return Err(CopyFailure::interruption(format!(
+                    "on {}, {mismatch}",
+                    shared.own_name()
+                )));
+            }
+            // If data arrives, this folder is kept under another name.
+            Some(_) => continue,
+            None => {}
+        }
         folders.extend(found.as_ref().map(LocalVolume::contents));
         let found = found.filter(|found| {
             will_replace
@@ -325,16 +337,27 @@ pub(crate) async fn set_aside(
         aside = Some(format!("{name}/{id}"));
     }
     for (found, mark) in own {
-        mark.put(&found.data)
+        CopyMark::note_snapshot(&found.data, aside.as_deref())
+            .and_then(|()| mark.put(&found.data))
             .map_err(|error| shared.file_failure(&found.name, &error))?;
     }
     Ok(aside)
 }
 
-/// The last snapshot on this machine with data of a slot that a restore has replaced.
-pub(super) fn last_aside(shared: &Shared, slot: &str) -> Option<String> {
-    let mut names = keeping::names(shared).into_iter().rev();
-    let name = names.find(|name| name.ends_with(&format!("/{slot}{ASIDE}")))?;
-    let id = repository::ids_in(&shared.copies_folder().join(&name)).pop()?;
-    Some(format!("{name}/{id}"))
+/// The snapshot in which the data of these volumes was set aside, unless a task has used them since, or a user has deleted it.
+pub(super) async fn still_aside(shared: &Shared, volumes: &[SavedVolume]) -> Option<String> {
+    let mut found = Vec::new();
+    for one in volumes {
+        found.extend(shared.volume(&one.volume.name).await.ok().flatten());
+    }
+    found
+        .iter()
+        .filter_map(|one| CopyMark::snapshot_of(&one.data))
+        .find(|snapshot| {
+            repository::split(snapshot).is_ok_and(|(name, id)| {
+                repository::ids_in(&shared.copies_folder().join(name))
+                    .iter()
+                    .any(|kept| kept == id)
+            })
+        })
 }

@@ -26,7 +26,7 @@ use crate::{
     digest::Digest,
     files,
     files::Checkpoint,
-    rsync::{CONFINED, EXACT, PARTIAL, Process, VANISHED, first_errors},
+    rsync::{CONFINE, CONFINED, EXACT, PARTIAL, Process, VANISHED, first_errors},
 };
 
 /// With fewer files and folders, restic is fast enough.
@@ -200,7 +200,7 @@ impl Shadow {
             return Ok(());
         }
         let script = format!(
-            r#"mount --no-mtab --bind -o nodev,nosymfollow "$1" "$1" && shift && {CONFINED}"#
+            r#"{CONFINE}; mount --no-mtab --bind -o nodev,nosymfollow "$1" "$1" && shift && {CONFINED}"#
         );
         let mut command = Command::new("unshare");
         command

@@ -308,6 +308,9 @@ async fn get_ready(
             "{keeper} has {free} MiB free on its disk, but needs {needed} MiB"
         )));
     }
+    Restic(shared, &repository)
+        .trim_cache(kept.ids.clone())
+        .await;
     if !kept.exists {
         Restic(shared, &repository).run(Run::of(["init"])).await?;
     }

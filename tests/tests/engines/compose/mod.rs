@@ -2,11 +2,13 @@
 
 mod alerts;
 mod backups;
+mod breaks;
 mod cases;
 mod copies;
 mod data;
 mod differential;
 mod elsewhere;
+mod identity;
 mod keeping;
 mod mirror;
 mod newest;

@@ -29,6 +29,7 @@ pub(super) use make::plan;
 pub(super) use outlive::outlive_agent;
 use serde::{Deserialize, Serialize};
 use shoal_scheduler::task::TaskId;
+pub use tasks_unit::{end_background, move_to_background};
 pub(super) use tasks_unit::{enter as enter_own_unit, is_missing as lacks_own_unit};
 
 /// Name of the parent cgroup of all tasks. It is never removed.

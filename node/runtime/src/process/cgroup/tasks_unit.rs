@@ -19,6 +19,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use super::{
     file,
     limit::Version,
@@ -31,6 +33,8 @@ const UNIT: &str = "shoal-tasks.service";
 /// for Shoal's own processes.
 const LEAF: &str = "unlimited";
 
+/// The cgroup for the programs that copy data. In the agent's unit, they would have its weights, and count as its memory.
+const BACKGROUND: &str = "background";
 /// The lines of `/proc/PID/cgroup` that may name a systemd service. With version 1, systemd has a hierarchy of its own.
 /// In a container, that may be the host's hierarchy, in which the process belongs to no service.
 const MARKS: [&str; 2] = [":name=systemd:", "0::"];
@@ -97,6 +101,30 @@ pub(in crate::process) fn enter() -> Result<(), file::FileError> {
     // Collect first, so that all hierarchies are tried.
     let moved: Vec<_> = moved.collect();
     moved.into_iter().collect()
+}
+
+/// Takes a child of the agent out of the agent's unit. If that fails, the child works all the same.
+pub fn move_to_background(pid: u32) {
+    for (_, unit) in folders() {
+        let group = unit.join(BACKGROUND);
+        let _ = fs::create_dir(&group);
+        let _ = file::write(&group.join("cgroup.procs"), &pid.to_string());
+    }
+}
+
+/// Kills the children that an earlier run of the agent has left there.
+pub fn end_background() {
+    for (_, unit) in folders() {
+        let all =
+            fs::read_to_string(unit.join(BACKGROUND).join("cgroup.procs")).unwrap_or_default();
+        for pid in all
+            .lines()
+            .filter_map(|line| Pid::from_raw(line.parse().ok()?))
+        {
+            // If this fails, the process has ended.
+            let _ = kill_process(pid, Signal::KILL);
+        }
+    }
 }
 
 /// Whether systemd will kill the tasks when it restarts the agent, because the unit for tasks is missing.

@@ -1,0 +1,46 @@
+//! Folders that span several disks, lose one, or are exchanged.
+
+use super::App;
+use crate::Turn;
+
+#[test]
+fn an_app_gets_its_own_folder_with_all_its_disks_or_none_until_its_owner_accepts_another() {
+    let Some(turn) = Turn::take() else { return };
+    let app = App::new(
+        turn.lab(),
+        "usb",
+        "services: {db: {IDLE, restart: always, volumes: ['./data:/data']}}",
+    );
+    let read = "c exec db cat '/data/my photos/cat'";
+    app.sh("mkdir -p disk 'data/my photos'; mount -t tmpfs usb disk; mount --bind disk data/my*; echo one >disk/cat");
+    app.sh("c up -d --copies 1 --restore-after never");
+    assert_eq!(
+        app.sh("shoal snapshot get $(shoal snapshot create usb) 'db:/data/my photos/cat'"),
+        "one"
+    );
+
+    app.sh("shoal volume move usb_db 1 m2");
+    app.soon(read, "one");
+    app.sh("c exec db sh -c 'echo two >\"/data/my photos/cat\"'; shoal volume move usb_db 1 m1");
+    app.soon(read, "two");
+    assert_eq!(app.sh("cat disk/cat"), "two");
+
+    let refusal = |words: &str| {
+        app.on(1, "timeout 20 shoal compose start");
+        app.soon(
+            &format!("shoal status 2>&1 | grep -o '{words}' | uniq"),
+            words,
+        );
+        assert_eq!(app.sh("docker ps -qf name=usb"), "");
+    };
+    app.sh("c stop; umount -l data/my*");
+    refusal("my photos is not mounted");
+    app.sh("mount --bind disk data/my*");
+    app.soon(read, "two");
+
+    app.sh("c stop; umount -l data/my*; mv data old; mkdir -p 'data/my photos'; mount --bind disk data/my*");
+    refusal("another folder has replaced");
+    app.sh("$(shoal status 2>&1 | grep -o 'shoal volume accept [^)]*' | head -n 1)");
+    app.soon(read, "two");
+    app.sh("c down -v; umount -l data/my* disk");
+}
