@@ -82,6 +82,13 @@ impl Leases {
                 highest: voters.floor,
             };
         }
+        // Clients of other nodes reach a thawed task only once the nodes have met.
+        if !self.data.is_empty() {
+            known
+                .nodes
+                .presence
+                .hurry_announce(&from, known.clock.now.monotonic);
+        }
         // Nobody may vote in the name of another node.
         if answer.voter.node == from {
             self.take_answer(known, &answer);

@@ -332,6 +332,15 @@ impl Presence {
             .filter_map(|node| Some((node, self.nodes.get(node)?)))
     }
 
+    /// Tries to reach a missing member now, because it has answered in another way.
+    pub(crate) fn hurry_announce(&mut self, node: &NodeId, now: Duration) {
+        if self.restless.contains(node)
+            && let Some(known) = self.nodes.get_mut(node)
+        {
+            known.next_announce = known.next_announce.min(now);
+        }
+    }
+
     /// Returns the members that this node should try to reach now, and schedules the next attempt for each. These are
     /// members that are not alive and have a known address. The time between two attempts grows up to a limit, but the
     /// attempts never end. `jitter` must return a number from 0 to 1,000.
