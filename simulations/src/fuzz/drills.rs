@@ -1,13 +1,14 @@
 //! Single faults that hit a healthy cluster, and last. Among random faults, nearly any outage has an excuse. Here, the
 //! rules know what must go on.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
+use shoal_scheduler::task::TaskId;
 
 use super::{Feature, Run, Violation, faults::Fault, mending, outages, striking::is_needed};
-use crate::{audit::Drill, streams};
+use crate::{World, audit::Drill, streams};
 
 /// Longer than a lease, the wait before a restore, and the time until the first copy.
 const LASTS: Duration = Duration::from_secs(45);
@@ -65,6 +66,10 @@ impl Run<'_> {
             victims: victims.clone(),
             is_lossless: fault != Fault::PowerCut,
         });
+        let lasting = match fault {
+            Fault::DeadSwitch => tasks_with_copies(world),
+            _ => BTreeSet::new(),
+        };
         self.hit(fault, machine);
         self.pass(LASTS)?;
         if matches!(fault, Fault::Blackout | Fault::DeadSwitch) {
@@ -82,6 +87,25 @@ impl Run<'_> {
         mending::mend_all(&mut self.world);
         self.world.forget_old_addresses();
         self.pass(LASTS)?;
-        self.rest_where(|rule| rule.holds_in_drills())
+        self.rest_where(|rule| rule.holds_in_drills())?;
+        match lasting.difference(&tasks_with_copies(&self.world)).next() {
+            Some(task) => Err(self.violation(
+                "a task with copies outlasts an outage of the switch",
+                format!("task {task} does not run any more"),
+            )),
+            None => Ok(()),
+        }
     }
+}
+
+/// Those that run. A replica may take a mirrored one over at any time.
+fn tasks_with_copies(world: &World) -> BTreeSet<TaskId> {
+    let all = world
+        .machines
+        .iter()
+        .flat_map(|machine| machine.tasks.values());
+    let running = all.filter(|task| {
+        task.is_running && task.spec.freezes_without_lease() && task.spec.mirror().is_none()
+    });
+    running.map(|task| task.report.id).collect()
 }

@@ -33,12 +33,14 @@ const fn scene(
         faults: 0,
         is_founded_anew: false,
         holders_vote: false,
+        is_of_data: false,
+        has_cuts: false,
         bug: None,
     }
 }
 
 /// All scenes. The first set of voters votes alone from the start.
-static SCENES: [Scene; 7] = [
+static SCENES: [Scene; 10] = [
     Scene {
         faults: 1,
         losses: None,
@@ -74,10 +76,29 @@ static SCENES: [Scene; 7] = [
             1,
         )
     },
+    Scene {
+        is_of_data: true,
+        has_cuts: true,
+        faults: 1,
+        ..scene("data with three voters", &[0, 1, 2], &[], 7, 0)
+    },
+    Scene {
+        is_of_data: true,
+        has_cuts: true,
+        ..scene("data whose three voters become one", &[0, 1, 2], &[2], 6, 0)
+    },
+    Scene {
+        is_of_data: true,
+        faults: 1,
+        losses: None,
+        ..scene("data with one voter", &[0], &[], 4, 0)
+    },
 ];
 
 /// Known bugs, each with the number of the scene that must find it.
-static BUGS: [(PlantedBug, usize); 4] = [
+static BUGS: [(PlantedBug, usize); 6] = [
+    (PlantedBug::LapsedLeaseRenewed, 7),
+    (PlantedBug::LeasesForgotten, 7),
     (PlantedBug::LeasesForgotten, 0),
     (PlantedBug::VotersSettledAtOnce, 1),
     (PlantedBug::LeaseOutlived, 0),

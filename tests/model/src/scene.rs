@@ -6,7 +6,11 @@ use stateright::{Model, Property};
 use crate::state::{Action, State};
 
 /// The names of the rules that must never be broken.
-pub const RULES: [&str; 2] = ["at most one task runs", "numbers grow"];
+pub const RULES: [&str; 3] = [
+    "at most one task runs",
+    "numbers grow",
+    "a task thaws only if no other has run",
+];
 
 /// A small cluster, and the limits of what can happen in it.
 #[derive(Clone, Debug)]
@@ -21,6 +25,10 @@ pub struct Scene {
     pub is_founded_anew: bool,
     /// Whether the machines that want the lease are the voters 0 and 1.
     pub holders_vote: bool,
+    /// Whether the lease is one of data, with a grace of one step. The first machine is the home, and tasks freeze.
+    pub is_of_data: bool,
+    /// Whether messages are lost only by cutting a machine off for a whole step. That allows more steps.
+    pub has_cuts: bool,
     /// How many times the time moves on. A lease lasts two steps for its holder.
     pub steps: u32,
     /// How many faults can happen. It also counts if a machine gives its lease back, or wants it again.
@@ -61,6 +69,15 @@ impl Model for Scene {
                 state.tasks_started > 1
             }),
         ];
+        if self.is_of_data {
+            all.extend([
+                Property::always(RULES[2], |_, state: &State| !state.is_thawed_late),
+                Property::sometimes("a task thaws", |_, state: &State| state.has_thawed),
+                Property::sometimes("a task runs by its grace", |_, state: &State| {
+                    state.runs_by_grace()
+                }),
+            ]);
+        }
         if !self.next.is_empty() {
             all.push(Property::sometimes(
                 "the new voters vote alone",

@@ -9,8 +9,8 @@ use std::time::Duration;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     lease::{
-        Change, ChangeStep, Hold, Holder, Inquiry, Kept, Next, Reply, Voter, VoterAction,
-        VoterAnswer, VoterId, VoterQuestion, Voters,
+        Change, ChangeStep, DataLease, Hold, Holder, Inquiry, Kept, Next, Reply, Voter,
+        VoterAction, VoterAnswer, VoterId, VoterQuestion, Voters,
     },
     task::ServiceId,
 };
@@ -34,6 +34,8 @@ const LENGTH: Duration = Duration::from_millis(2_200);
 pub enum Action {
     /// The time moves on.
     Tick,
+    /// The time moves on. Then each machine reaches only the voters whose bits are set in its number.
+    TickWithCuts([u8; HOLDERS]),
     /// A question arrives, and so does its answer.
     Deliver(usize),
     /// A question arrives, but its answer is lost.
@@ -83,6 +85,8 @@ struct Machine {
     wants: bool,
     /// The task that runs here. A fence ends it in time.
     task: Option<Hold>,
+    /// Of a frozen task: the number of its lease, and how many tasks had started when it last ran.
+    frozen: Option<(u64, u8)>,
 }
 
 /// A moment of a scene.
@@ -102,6 +106,9 @@ pub struct State {
     highest: u64,
     pub is_number_reused: bool,
     pub tasks_started: u8,
+    pub has_thawed: bool,
+    pub is_thawed_late: bool,
+    data: Option<DataLease>,
 }
 
 fn voter_id(number: u8) -> VoterId {
@@ -158,6 +165,7 @@ impl State {
                 id,
                 wants: true,
                 task: None,
+                frozen: None,
             }
         });
         let mut state = Self {
@@ -173,8 +181,16 @@ impl State {
             highest: 0,
             is_number_reused: false,
             tasks_started: 0,
+            has_thawed: false,
+            is_thawed_late: false,
+            data: scene
+                .is_of_data
+                .then(|| DataLease::new(Some(machine_id(scene, 0)), FAST)),
         };
         state.speak(scene);
+        if scene.has_cuts {
+            state.deliver_all(scene, [u8::MAX; HOLDERS]);
+        }
         state
     }
 
@@ -215,7 +231,20 @@ impl State {
             }
         }
         if self.letters.is_empty() && self.step < scene.steps {
-            actions.push(Action::Tick);
+            match scene.has_cuts {
+                // Two majorities that have one voter in common, and none.
+                true => actions.extend(
+                    [
+                        [0, 0],
+                        [0b011, 0],
+                        [0, 0b110],
+                        [0b011, 0b110],
+                        [0b001, 0b110],
+                    ]
+                    .map(Action::TickWithCuts),
+                ),
+                false => actions.push(Action::Tick),
+            }
         }
         actions.extend((0..self.late.len()).map(Action::DeliverLate));
         if scene.is_founded_anew && self.known.number.epoch == 0 && self.late.is_empty() {
@@ -260,6 +289,12 @@ impl State {
                 self.step += 1;
                 self.speak(scene);
             }
+            Action::TickWithCuts(reach) => {
+                self.step += 1;
+                self.watch();
+                self.speak(scene);
+                self.deliver_all(scene, reach);
+            }
             Action::Deliver(index) => {
                 let letter = self.letters.remove(index);
                 let answer = self.ask(&letter);
@@ -303,7 +338,7 @@ impl State {
             Action::Release(index) => {
                 self.faults_left -= 1;
                 let machine = &mut self.machines[index];
-                (machine.wants, machine.task) = (false, None);
+                (machine.wants, machine.task, machine.frozen) = (false, None, None);
                 machine.holder.release(SERVICE, slow);
             }
             Action::Want(index) => {
@@ -320,10 +355,35 @@ impl State {
         self.watch();
     }
 
+    /// Delivers the questions that reach their voters. A machine that is told to use a higher number asks again in the next step.
+    fn deliver_all(&mut self, scene: &Scene, reach: [u8; HOLDERS]) {
+        while !self.letters.is_empty() {
+            let letter = self.letters.remove(0);
+            if !matches!(letter.from, Asker::Holder(index) if reach[index] & (1 << letter.to) == 0)
+            {
+                let answer = self.ask(&letter);
+                self.answered(scene, letter.from, &answer);
+            }
+        }
+        self.watch();
+    }
+
+    /// Whether a task runs although its machine has not renewed the lease in time.
+    pub fn runs_by_grace(&self) -> bool {
+        self.machines
+            .iter()
+            .any(|one| one.task.is_some() && one.holder.hold(&SERVICE, self.slow()).is_none())
+    }
+
     /// Each node asks what is due.
     fn speak(&mut self, scene: &Scene) {
         let slow = self.slow();
         for index in 0..HOLDERS {
+            if let Some(data) = self.data {
+                self.machines[index]
+                    .holder
+                    .describe(&SERVICE, data, true, slow);
+            }
             if let Some(inquiry) = self.machines[index].holder.poll(slow) {
                 self.post(Asker::Holder(index), &inquiry);
             }
@@ -336,7 +396,13 @@ impl State {
         while let Some(step) = self.change.poll(&self.known, next(scene).as_ref(), fast) {
             match step {
                 ChangeStep::Ask(inquiry) => self.post(Asker::Changer, &inquiry),
-                ChangeStep::Chosen(voters) => self.known = voters,
+                ChangeStep::Chosen(voters) => {
+                    self.change.await_grace(
+                        self.data
+                            .map_or(Duration::ZERO, |data| data.grace_before(&voters)),
+                    );
+                    self.known = voters;
+                }
             }
         }
     }
@@ -358,8 +424,9 @@ impl State {
             Asker::Changer => NodeId::from_bytes([200; 16]),
         };
         let voter = &mut self.voters[letter.to];
+        let data = self.data.map(|data| (SERVICE, data)).into_iter().collect();
         loop {
-            match voter.answer(from, &letter.question, fast) {
+            match voter.answer_with(from, &letter.question, &data, fast) {
                 VoterAction::Answer(answer) => return answer,
                 VoterAction::Write(kept) => voter.written(kept, fast),
             }
@@ -386,15 +453,34 @@ impl State {
     fn watch(&mut self) {
         let slow = self.slow();
         for machine in &mut self.machines {
-            machine.task = machine.task.filter(|task| slow < task.until);
-            let Some(hold) = machine.holder.hold(&SERVICE, slow) else {
+            let ended = machine.task.take_if(|task| slow >= task.until);
+            if let Some(task) = ended.filter(|_| self.data.is_some()) {
+                machine.frozen = Some((task.number, self.tasks_started));
+            }
+        }
+        for machine in &mut self.machines {
+            let Some(mut hold) = machine.holder.hold(&SERVICE, slow) else {
                 continue;
             };
+            hold.until = hold.until.max(machine.holder.grace_until(&SERVICE));
             if let Some(task) = &mut machine.task {
                 task.until = task.until.max(hold.until);
+                if self.data.is_some() {
+                    task.number = hold.number;
+                }
                 continue;
             }
             machine.task = Some(hold);
+            // With another number, the task goes on only under the rules for a new one.
+            if let Some((_, started)) = machine
+                .frozen
+                .take()
+                .filter(|(number, _)| *number == hold.number)
+            {
+                self.has_thawed = true;
+                self.is_thawed_late |= started != self.tasks_started;
+                continue;
+            }
             self.is_number_reused |= hold.number <= self.highest;
             self.highest = self.highest.max(hold.number);
             self.tasks_started = self.tasks_started.saturating_add(1);
@@ -410,7 +496,7 @@ impl Machine {
             holder.learn(voters);
         }
         if self.wants {
-            holder.want(SERVICE, self.task.is_some());
+            holder.want(SERVICE, self.task.is_some() || self.frozen.is_some());
         }
         self.holder = holder;
     }
