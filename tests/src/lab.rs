@@ -53,6 +53,12 @@ impl Lab {
         Self::make(size, true, "m", &[(name, value)])
     }
 
+    /// Like [`Lab::up_with`], with several variables.
+    #[must_use]
+    pub fn up_with_all(size: usize, settings: &[(&str, &str)]) -> Option<Self> {
+        Self::make(size, true, "m", settings)
+    }
+
     /// Machines without agents. The first is a head office, and each next three are a shop behind a NAT of this kind.
     #[must_use]
     pub fn shops(size: usize, nat: &str, has_engines: bool) -> Option<Self> {
