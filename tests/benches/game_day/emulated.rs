@@ -3,9 +3,8 @@
 use std::{fs::File, net::Ipv4Addr, path::Path, process::Command, thread, time::Duration};
 
 use nix::sched::{CloneFlags, setns};
+use shoal_tests::site::{Act, Site, with_all};
 use shoal_tests::{Said, within};
-
-use crate::site::{Act, Site, with_all};
 
 const SLOWDOWN: u32 = 2;
 

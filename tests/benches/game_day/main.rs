@@ -11,9 +11,8 @@
     reason = "a benchmark prints its results, and fails by panicking"
 )]
 
+mod customer;
 mod emulated;
-mod ledger;
-mod site;
 
 use std::{
     path::PathBuf,
@@ -22,10 +21,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use customer::Customer;
 use emulated::Emulated;
-use ledger::Ledger;
-use shoal_tests::{Lab, within};
-use site::{ALL, Act, Site, with_all};
+use shoal_tests::{
+    Lab,
+    site::{ALL, Act, Site, with_all},
+    within,
+};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/game_day");
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -108,7 +110,7 @@ const EVENTS: [Event; 11] = [
 
 struct Day {
     site: Box<dyn Site>,
-    ledger: Ledger,
+    customer: Customer,
     off: Vec<usize>,
     /// What a person has typed in this event.
     typed: Option<String>,
@@ -133,11 +135,11 @@ impl Day {
         site.import("shop:1", image.path());
         let file = include_str!("compose.yaml");
         site.shell(1, &format!("cd /srv; cat >compose.yaml <<'END'\n{file}END\nshoal address add {address}; shoal compose up -d {option}")).ok();
-        let ledger = Ledger::start((address, 8080).into(), site.sluggishness());
-        ledger.wait_for_writes();
+        let customer = Customer::start((address, 8080).into(), site.sluggishness());
+        customer.wait_for_writes();
         Self {
             site,
-            ledger,
+            customer,
             off: Vec::new(),
             typed: None,
             is_mirrored,
@@ -231,7 +233,7 @@ impl Day {
                 .then_some(())
                 .ok_or_else(String::new)
         });
-        self.ledger.wait_for_writes();
+        self.customer.wait_for_writes();
     }
 
     /// Waits until there are two copies that lack the writes of so many seconds, or a few more.
@@ -269,7 +271,7 @@ impl Day {
             self.wait_for_protection(0..60);
             let (home, began) = (self.data().0, Instant::now());
             self.switch_off(Act::CutPower, home);
-            let balance = self.ledger.balance(began);
+            let balance = self.customer.balance(began);
             outages.push(balance.outage);
             lost += balance.lost + balance.unmatched;
             self.switch_all_on();
@@ -344,7 +346,7 @@ fn main() {
         }
         let (home, began) = (day.data().0, Instant::now());
         happen(&mut day, [home, home % 3 + 1, (home + 1) % 3 + 1]);
-        let balance = day.ledger.balance(began);
+        let balance = day.customer.balance(began);
         let matching = match balance.unmatched {
             0 => "agree".to_owned(),
             count => format!("{count} disagree"),

@@ -1,13 +1,16 @@
-//! The three machines of a game day, and what can be done to them.
+//! The three machines of a benchmark, and what can be done to them.
 
 use std::{net::Ipv4Addr, path::Path};
 
-use shoal_tests::{Lab, Said};
+use crate::{Lab, Said};
 
-pub(crate) const ALL: [usize; 3] = [1, 2, 3];
+/// The numbers of the cluster's machines.
+pub const ALL: [usize; 3] = [1, 2, 3];
 
-#[derive(Clone, Copy)]
-pub(crate) enum Act {
+/// What can happen to a machine.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs, reason = "the names say what happens")]
+pub enum Act {
     CutPower,
     ShutDown,
     /// The machine then stays off until [`Self::Boot`].
@@ -21,9 +24,11 @@ pub(crate) enum Act {
 }
 
 /// Machines that form a cluster.
-pub(crate) trait Site: Sync {
+pub trait Site: Sync {
+    /// Runs a script on a machine, until one of its commands fails.
     fn shell(&self, machine: usize, script: &str) -> Said;
 
+    /// Returns when the act is done, and panics if it fails.
     fn act(&self, act: Act, machine: usize);
 
     /// Gives all engines an image with the files of an archive.
@@ -64,11 +69,11 @@ impl Site for Lab {
     }
 
     fn import(&self, name: &str, tar: &Path) {
-        self.run(&["import", name, tar.to_str().unwrap()]).ok();
+        self.run(&["import", name, &tar.to_string_lossy()]).ok();
     }
 
     fn free_address(&self) -> Ipv4Addr {
-        self.address(200).parse().unwrap()
+        self.address(200).parse().expect("an IPv4 address")
     }
 
     fn slowdown(&self) -> u32 {
@@ -81,9 +86,14 @@ impl Site for Lab {
 }
 
 /// Does something with all machines at the same time.
-pub(crate) fn with_all(work: impl Fn(usize) + Sync) {
+pub fn with_all(work: impl Fn(usize) + Sync) {
+    with_each(&ALL, work);
+}
+
+/// Does something with these machines at the same time.
+pub fn with_each(machines: &[usize], work: impl Fn(usize) + Sync) {
     std::thread::scope(|scope| {
-        for machine in ALL {
+        for &machine in machines {
             let work = &work;
             scope.spawn(move || work(machine));
         }
