@@ -1,0 +1,174 @@
+//! What happens to the household. Each event hits both sides at the same time.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use shoal_tests::{
+    Lab, page,
+    site::{ALL, Act, Site, with_each},
+};
+
+use crate::{
+    apps::EATER,
+    cluster, costs,
+    home::{FIRST, Home, MACHINES, until},
+    side::Side,
+};
+
+/// How long a machine is off during a reboot.
+const BOOT_TIME: Duration = Duration::from_secs(5);
+
+pub(crate) struct Event {
+    /// The word that selects it.
+    pub(crate) key: &'static str,
+    pub(crate) name: &'static str,
+    /// Whether Compose gets a row.
+    pub(crate) has_control: bool,
+    pub(crate) happen: fn(&mut Home, &mut Course),
+}
+
+/// What an event adds to its rows.
+#[derive(Default)]
+pub(crate) struct Course {
+    pub(crate) network_returned: Option<Instant>,
+    pub(crate) forecast: Option<String>,
+    pub(crate) remarks: Vec<String>,
+}
+
+const fn event(key: &'static str, name: &'static str, happen: fn(&mut Home, &mut Course)) -> Event {
+    Event {
+        key,
+        name,
+        has_control: true,
+        happen,
+    }
+}
+
+/// The second disk goes last, because it does not come back.
+pub(crate) const EVENTS: [Event; 12] = [
+    event("quiet", "quiet time", |home, _| {
+        home.record(costs::measure(&home.lab, home.form.quiet))
+    }),
+    event("network-10", "network gone for 10 s", break_network::<10>),
+    event("network-30", "network gone for 30 s", break_network::<30>),
+    event(
+        "network-180",
+        "network gone for 180 s",
+        break_network::<180>,
+    ),
+    Event {
+        has_control: false,
+        ..event("upgrade", "upgrade of the agents", upgrade)
+    },
+    event("memory", "an app eats memory", |home, course| {
+        eat(home, course, "memory")
+    }),
+    event("processor", "an app eats the processors", |home, course| {
+        eat(home, course, "processor")
+    }),
+    event("disk", "an app eats the disk", |home, course| {
+        eat(home, course, "disk")
+    }),
+    event("reboots", "reboots in turn", reboot_in_turn),
+    event("power", "power cut of the first machine", cut_power),
+    event("power", "that machine returns", restore_power),
+    event("second-disk", "boot without the second disk", lose_disk),
+];
+
+fn break_network<const SECONDS: u64>(home: &mut Home, course: &mut Course) {
+    let lab = &home.lab;
+    with_each(&MACHINES, |machine| lab.act(Act::Unplug, machine));
+    thread::sleep(Duration::from_secs(SECONDS));
+    course.network_returned = Some(Instant::now());
+    with_each(&MACHINES, |machine| lab.act(Act::PlugIn, machine));
+}
+
+/// Restarts each agent, as the installation of a package does.
+fn upgrade(home: &mut Home, course: &mut Course) {
+    for machine in ALL {
+        home.lab.run(&["agent", &machine.to_string()]).ok();
+        wait_for_cluster(home, course);
+    }
+}
+
+fn eat(home: &Home, course: &mut Course, resource: &str) {
+    let path = format!("/eat?{resource}={}", home.form.eating.as_secs());
+    for side in &home.sides {
+        if page(side.client(EATER).address, &path).is_err() {
+            course.remarks.push(format!(
+                "with {}, the app did not confirm that it eats",
+                side.name
+            ));
+        }
+    }
+    let is_done = |side: &Side| page(side.client(EATER).address, "/eating").as_deref() == Ok("no");
+    if !until(home.form.patience, || home.sides.iter().all(is_done)) {
+        course
+            .remarks
+            .push("the app may still be eating".to_owned());
+    }
+}
+
+fn reboot_in_turn(home: &mut Home, course: &mut Course) {
+    for machines in [&FIRST[..], &[2], &[3]] {
+        reboot(&home.lab, machines);
+        wait_for_cluster(home, course);
+    }
+}
+
+fn cut_power(home: &mut Home, course: &mut Course) {
+    let lab = &home.lab;
+    course.forecast = Some(cluster::forecast(lab));
+    with_each(&FIRST, |machine| lab.act(Act::CutPower, machine));
+    home.has_power = false;
+}
+
+/// The way back to the projects' folders stops the apps again, so it belongs to this event.
+fn restore_power(home: &mut Home, course: &mut Course) {
+    let lab = &home.lab;
+    with_each(&FIRST, |machine| lab.act(Act::Boot, machine));
+    home.has_power = true;
+    wait_for_cluster(home, course);
+    if !until(home.form.patience, || {
+        cluster::is_data_on_first_machine(lab)
+    }) {
+        course
+            .remarks
+            .push("some data is not back on the first machine".to_owned());
+    }
+}
+
+fn lose_disk(home: &mut Home, course: &mut Course) {
+    // Docker leaves such an empty folder below the mount point, if it has ever started before the disk was there.
+    let script = "unshare --mount sh -ec 'umount -l /srv/usb; mkdir /srv/usb/photos'";
+    for machine in FIRST {
+        home.lab.shell(machine, script).ok();
+        home.lab.run(&["detach", &machine.to_string()]).ok();
+    }
+    reboot(&home.lab, &FIRST);
+    wait_for_cluster(home, course);
+}
+
+fn reboot(lab: &Lab, machines: &[usize]) {
+    with_each(machines, |machine| {
+        // Like systemd, this ends a shutdown that takes too long.
+        if lab.run(&["halt", &machine.to_string(), "rebooting"]).status != 0 {
+            eprintln!("  m{machine} did not shut down in time, and loses its power");
+            lab.act(Act::CutPower, machine);
+        }
+        thread::sleep(BOOT_TIME);
+        lab.act(Act::Boot, machine);
+    });
+}
+
+fn wait_for_cluster(home: &Home, course: &mut Course) {
+    let is_whole = || {
+        ALL.into_iter()
+            .all(|machine| cluster::has_voters(&home.lab, machine))
+    };
+    if !until(home.form.patience, is_whole) {
+        course.remarks.push("a voter did not return".to_owned());
+    }
+}

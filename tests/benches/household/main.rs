@@ -1,0 +1,76 @@
+//! The household: twelve apps go through the events of a home, on three machines with Shoal and on one with Docker Compose.
+//!
+//! `cargo bench -p shoal-tests --bench household [-- [--long] EVENT...]` needs root and a lab. `SHOAL_BIN` names the
+//! program. The progress goes to stderr, and the tables go to stdout. `docs/src/household.md` describes the method.
+
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    clippy::unwrap_used,
+    reason = "a benchmark prints its results, and fails by panicking"
+)]
+
+mod apps;
+mod client;
+mod cluster;
+mod containers;
+mod costs;
+mod events;
+mod form;
+mod home;
+mod kills;
+mod messages;
+mod rows;
+mod side;
+
+use std::{process::ExitCode, time::Instant};
+
+use events::EVENTS;
+use form::Form;
+use home::Home;
+
+fn main() -> ExitCode {
+    let (mut form, mut wanted) = (Form::SHORT, Vec::new());
+    let keys = EVENTS.map(|event| event.key);
+    for word in std::env::args().skip(1) {
+        match word.as_str() {
+            // Cargo adds this option.
+            "--bench" => {}
+            "--long" => form = Form::LONG,
+            key if keys.contains(&key) => wanted.push(word),
+            _ => {
+                eprintln!("{word} is unknown. Choose from: --long {}", keys.join(" "));
+                return ExitCode::from(2);
+            }
+        }
+    }
+    // Five quiet minutes don't fit into the short form together with all other events.
+    if !wanted.is_empty() {
+        form.quiet = Form::LONG.quiet;
+    }
+    let began = Instant::now();
+    let Some(mut home) = Home::set_up(form) else {
+        return ExitCode::SUCCESS;
+    };
+    let set_up = began.elapsed();
+    let mut table = vec![rows::HEAD.to_owned()];
+    eprintln!("{}", rows::HEAD);
+    for event in EVENTS {
+        if wanted.is_empty() || wanted.iter().any(|key| key == event.key) {
+            eprintln!("after {:.0?}: {}", began.elapsed(), event.name);
+            let rows = rows::measure(&mut home, &event);
+            eprintln!("{rows}");
+            table.push(rows);
+        }
+    }
+    drop(home.lab);
+    println!("\n{}\n", table.join("\n"));
+    for paragraph in &home.findings {
+        println!("{paragraph}\n");
+    }
+    println!(
+        "The run took {:.0?}, of which the set-up took {set_up:.0?}.",
+        began.elapsed()
+    );
+    ExitCode::SUCCESS
+}
