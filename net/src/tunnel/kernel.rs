@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
     fs, io,
     net::{IpAddr, Ipv4Addr},
 };
@@ -71,8 +72,8 @@ fn set(setting: &str, value: u8) -> io::Result<()> {
 #[derive(Default)]
 struct Applied {
     ranges: Option<BTreeSet<IpNet>>,
-    /// The containers on each bridge, by the engine's id of its network.
-    bridges: BTreeMap<String, BTreeMap<Backend, Ipv4Addr>>,
+    /// The containers and the ports of each bridge, by the engine's id of its network.
+    bridges: BTreeMap<String, (BTreeMap<Backend, Ipv4Addr>, BTreeSet<OsString>)>,
     /// The openings that each program has accepted.
     openings: BTreeMap<&'static str, Vec<(&'static str, &'static str)>>,
 }
@@ -128,7 +129,15 @@ impl Kernel {
         let before = std::mem::take(&mut self.applied.bridges);
         for one in &plan.networks {
             let id = &one.network.engine_id;
-            if before.get(id) != Some(&one.containers)
+            // A container keeps its address when it starts again, but it gets a new port.
+            let ports = fs::read_dir(format!("/sys/class/net/{}/brif", one.network.bridge));
+            let ports = ports
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|port| port.file_name());
+            let now = (one.containers.clone(), ports.collect());
+            if before.get(id) != Some(&now)
                 && let Err(error) = prepare_bridge(one).await
             {
                 // The engine may have removed it a moment ago.
@@ -137,9 +146,7 @@ impl Kernel {
                 }
                 continue;
             }
-            self.applied
-                .bridges
-                .insert(id.clone(), one.containers.clone());
+            self.applied.bridges.insert(id.clone(), now);
         }
         result
     }
