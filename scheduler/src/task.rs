@@ -227,6 +227,13 @@ pub struct TaskReport {
 }
 
 impl TaskReport {
+    /// Whether another program has stopped the task's container. As on Docker, its process id is 0 then. The task keeps its
+    /// slot, its lease and its secrets, so that the container can start again.
+    #[must_use]
+    pub fn is_halted(&self) -> bool {
+        self.state >= TaskState::Running && self.pid == Some(0)
+    }
+
     /// A running task of which nothing else is known.
     #[must_use]
     pub fn running(id: TaskId, service: ServiceId, slot: Slot) -> Self {

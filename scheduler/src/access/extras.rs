@@ -21,6 +21,7 @@ pub(super) fn check(grant: &Grant, spec: &ServiceSpec) -> Result<(), String> {
         post_start,
         pre_stop,
         joins: _,
+        foreign_joins,
         addresses: _,
         domainname: _,
         exposed_ports: _,
@@ -34,6 +35,9 @@ pub(super) fn check(grant: &Grant, spec: &ServiceSpec) -> Result<(), String> {
     else {
         return grant.check_admin("use unknown settings of a container");
     };
+    if !foreign_joins.is_empty() {
+        grant.check_admin("share a namespace with another stack")?;
+    }
     for (name, value) in &host_config {
         let what = format!("the container's setting {name}");
         match reach(name, value) {

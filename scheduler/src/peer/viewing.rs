@@ -27,7 +27,7 @@ use crate::{
     payload::NetworkRecord,
     peer::knowledge::{Clock, Desired, Placing},
     spec::{FileKind, NodeSpec, PortConfig, Protocol},
-    task::{FileId, NetworkId, ServiceId, Slot},
+    task::{FileId, NetworkId, ServiceId, Slot, TaskState},
     view::{
         Clients, FileView, HeldBack, JobView, NetworkView, NodeStatus, NodeView, PendingSlot,
         ServiceView, TaskKey, TaskView, harmless,
@@ -115,8 +115,18 @@ pub(super) fn task_views(known: &Knowledge) -> BTreeMap<TaskKey, TaskView> {
     let exists = |service: &ServiceId| services.contains_key(service);
     own.chain(others)
         .filter(|task| exists(&task.report.service))
-        .map(|task| (task.key(), task))
+        .map(|task| (task.key(), with_state_of_container(task)))
         .collect()
+}
+
+/// For users and their clients, a halted task is a stopped one.
+fn with_state_of_container(mut task: TaskView) -> TaskView {
+    if task.report.is_halted() {
+        let report = Arc::make_mut(&mut task.report);
+        (report.state, report.desired) = (TaskState::Shutdown, TaskState::Shutdown);
+        "its container was stopped through Docker's API".clone_into(&mut report.message);
+    }
+    task
 }
 
 pub(super) fn held_back(desired: &Desired, clock: &Clock) -> Vec<HeldBack> {

@@ -42,9 +42,10 @@ pub(super) fn groups_with(
                 .push((index, mount));
         }
         for name in spec.joined_services().values() {
+            let is_foreign = spec.extras().foreign_joins.values().any(|one| one == name);
             if let Some((other, ..)) = members
                 .clone()
-                .find(|(_, other, of)| other.name == *name && *of == stack)
+                .find(|(_, other, of)| other.name == *name && (is_foreign || *of == stack))
             {
                 sets.join(index, other);
             }

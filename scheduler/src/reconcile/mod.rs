@@ -36,6 +36,7 @@ pub use holddown::HoldDowns;
 pub use local::{Held, LocalTask, LocalTasks};
 pub use restarts::{Outcome, Restarts};
 use shoal_membership::NodeId;
+pub(crate) use yielding::REACTION;
 pub use yielding::Yields;
 
 use crate::{

@@ -15,7 +15,7 @@ use super::SlotKey;
 /// The wait is the hold-down for takeovers divided by this. It is doubled if this node ranks higher.
 const SHARE: u32 = 4;
 /// How long a node may take until it knows that it should yield. Its agent may just be restarting.
-const REACTION: Duration = Duration::from_secs(30);
+pub(crate) const REACTION: Duration = Duration::from_secs(30);
 
 /// The slots that this node has a reason to yield, each with the time at which the reason began.
 #[derive(Clone, Debug)]

@@ -36,6 +36,8 @@ pub struct Extras {
     pub runs_unhealthy: bool,
     /// Namespaces that the container shares with a service of its stack, named without the stack.
     pub joins: BTreeMap<KernelNamespace, String>,
+    /// Namespaces that the container shares with a service of another stack, by that service's full name.
+    pub foreign_joins: BTreeMap<KernelNamespace, String>,
     /// Fixed addresses. Each is for the network whose subnet contains it.
     pub addresses: Vec<IpAddr>,
     /// Published ports that listen only on certain addresses.
@@ -164,9 +166,12 @@ impl ServiceSpec {
     /// The full names of the services whose namespaces it shares.
     #[must_use]
     pub fn joined_services(&self) -> BTreeMap<KernelNamespace, String> {
-        let joins = self.extras().joins.into_iter();
-        joins
+        let extras = self.extras();
+        extras
+            .joins
+            .into_iter()
             .filter_map(|(kind, name)| Some((kind, Self::name_in_stack(self.stack()?, &name))))
+            .chain(extras.foreign_joins)
             .collect()
     }
 
@@ -218,7 +223,9 @@ impl ServiceSpec {
             Some("a task without an image can't have the settings of a container")
         } else if !is_single && !extras.addresses.is_empty() {
             Some("only a service with one replica can have a fixed address")
-        } else if !(extras.joins.is_empty() || is_single && self.stack().is_some()) {
+        } else if !(extras.joins.is_empty() && extras.foreign_joins.is_empty()
+            || is_single && self.stack().is_some())
+        {
             Some("only a service of a stack with one replica can share another service's namespace")
         } else if extras
             .engine_binds

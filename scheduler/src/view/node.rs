@@ -115,7 +115,7 @@ pub struct NodeFacts {
     pub has_copies: bool,
     /// Which later features the node's program knows. 1: devices, start order, schedules, and images from other nodes.
     /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers. 4: last copies, and the settings
-    /// `together` and `pause_share` of volumes.
+    /// `together` and `pause_share` of volumes. 5: containers that stay stopped, and the namespaces of other stacks.
     #[serde(skip_serializing_if = "is_zero")]
     pub feature_level: u32,
     /// The paths of the devices that services ask for, each with whether the machine has it.
@@ -135,7 +135,7 @@ const fn is_zero(number: &u32) -> bool {
 
 impl NodeFacts {
     /// The [level of features](Self::feature_level) of this program.
-    pub const FEATURE_LEVEL: u32 = 4;
+    pub const FEATURE_LEVEL: u32 = 5;
 
     /// Whether the node's program is known to lack a level of features. A new member tells its facts only a moment after
     /// it has joined.

@@ -3,6 +3,13 @@
 use crate::{order::OrderError, peer::knowledge::Desired, spec::ServiceSpec};
 
 pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderError> {
+    if !spec.extras().foreign_joins.is_empty() {
+        require(
+            desired,
+            ServiceSpec::CONTAINERS_LEVEL,
+            "`container:` with a container of another app",
+        )?;
+    }
     if let Some(setting) = spec.recovery_setting() {
         return require(
             desired,

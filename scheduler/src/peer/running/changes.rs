@@ -53,7 +53,10 @@ impl Running {
             (message, remark) => format!("{message}; {remark}"),
         };
         if !task.advance(state, &message, at) {
-            if !was_stopping && report_progress(&mut task.report, &change) {
+            if !was_stopping && report_container(&mut task.report, &change) {
+                report_progress(&mut task.report, &change);
+                publishing::own_tasks_changed(known, out);
+            } else if !was_stopping && report_progress(&mut task.report, &change) {
                 publishing::tell_own_tasks(known, out);
             }
             return;
@@ -222,6 +225,23 @@ fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
     if !change.container.is_empty() {
         report.container.clone_from(&change.container);
         report.addresses.clone_from(&change.addresses);
+    }
+    *report != before
+}
+
+/// Other programs can stop, start and replace the container of a task that goes on. Returns whether the report has changed.
+fn report_container(report: &mut TaskReport, change: &TaskChange) -> bool {
+    if report.state.is_terminal() || change.container.is_empty() {
+        return false;
+    }
+    let before = report.clone();
+    report.error.clone_from(&change.error);
+    if report.state == TaskState::Running {
+        report_process(report, change, TaskState::Running);
+    }
+    // The container starts with its addresses again, so no other task may get them.
+    if report.is_halted() {
+        report.addresses.clone_from(&before.addresses);
     }
     *report != before
 }

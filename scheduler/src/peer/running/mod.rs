@@ -30,6 +30,7 @@ mod setbacks;
 mod singletons;
 mod start_order;
 mod starting;
+mod stop_order;
 mod turns;
 mod updating;
 mod wishes;
@@ -80,6 +81,7 @@ pub(crate) struct Running {
     restarts: Restarts,
     hold_downs: HoldDowns,
     yields: Yields,
+    stop_order: stop_order::StopOrder,
     drained_since: Option<Duration>,
     /// The epoch of each slot's home on this node, while a task with its data runs.
     home_epochs: BTreeMap<SlotKey, u64>,
@@ -118,6 +120,7 @@ impl Running {
             restarts: Restarts::default(),
             hold_downs: HoldDowns::new(hold_down),
             yields: Yields::new(hold_down),
+            stop_order: stop_order::StopOrder::default(),
             drained_since: None,
             home_epochs: BTreeMap::new(),
             housed: BTreeSet::new(),
@@ -179,6 +182,7 @@ impl Running {
         for action in decision.actions {
             self.act(known, out, action);
         }
+        self.stop_due_tasks(known, out);
         self.tidy(known, out);
     }
 
@@ -288,10 +292,15 @@ impl Running {
             Action::Stop { task, why } => {
                 let slot = known.tasks.own.get(&task).map(LocalTask::slot_key);
                 if slot.is_none_or(|slot| !self.claimed.contains(&slot)) {
-                    self.stop_task(known, out, task, why);
+                    self.stop_in_order(known, out, task, why);
                 }
             }
             Action::Start { slot, .. } if self.is_frozen(&slot) => {}
+            Action::Start {
+                slot,
+                takes_over: true,
+                ..
+            } if stays_halted(known, &slot) => {}
             Action::Start {
                 slot,
                 at,
@@ -376,6 +385,17 @@ impl Running {
             publishing::refusals_changed(&mut known.revisions, out);
         }
     }
+}
+
+/// Whether another node can keep the stopped container of a slot. A takeover would start the service.
+fn stays_halted(known: &Knowledge, slot: &SlotKey) -> bool {
+    start_order::tasks_of(known, slot.0).any(|task| task.slot == slot.1 && task.is_halted())
+        && !has_data_of(&known.desired, slot)
+        && known
+            .elsewhere(&[*slot].into())
+            .values()
+            .flatten()
+            .all(|other| !other.must_move)
 }
 
 #[cfg(test)]

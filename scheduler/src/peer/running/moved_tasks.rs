@@ -39,7 +39,7 @@ impl Running {
             .filter(|task| self.is_frozen(&task.slot_key()));
         let tasks: Vec<TaskId> = tasks.map(|task| task.report.id).collect();
         for id in tasks {
-            self.stop_task(known, out, id, "its data moves to another node");
+            self.stop_in_order(known, out, id, "its data moves to another node");
         }
     }
 

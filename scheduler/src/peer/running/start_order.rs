@@ -91,9 +91,9 @@ impl Running {
 fn is_coming_back(known: &Knowledge, service: &Service, condition: Condition) -> bool {
     let (spec, tasks) = (&service.spec, || tasks_of(known, service.record.id));
     let is_of_app = spec.labels.contains_key(ServiceSpec::DIALECT_LABEL) || spec.copies().is_some();
-    let is_starting = tasks().any(|task| !task.state.is_terminal());
+    let is_starting = tasks().any(|task| !task.state.is_terminal() && !task.is_halted());
     let has_ended_for_good = tasks().any(|task| {
-        matches!(task.state, TaskState::Complete | TaskState::Failed)
+        (task.is_halted() || matches!(task.state, TaskState::Complete | TaskState::Failed))
             && task.retry_after.is_none()
             && task.template == service.template
     });
@@ -104,8 +104,11 @@ fn is_coming_back(known: &Knowledge, service: &Service, condition: Condition) ->
 }
 
 fn has_reached(known: &Knowledge, service: &Service, condition: Condition) -> bool {
-    let mut tasks =
-        tasks_of(known, service.record.id).filter(|task| task.desired != TaskState::Shutdown);
+    let mut tasks = tasks_of(known, service.record.id).filter(|task| {
+        task.desired != TaskState::Shutdown
+            && !task.is_halted()
+            && !is_being_replaced(known, service, task)
+    });
     let has_completed = match (&service.timetable, &service.job) {
         (Some(timetable), _) => timetable.has_succeeded(),
         (None, Some(job)) => job.failed == 0 && job.completed() >= job.completions,
@@ -123,9 +126,19 @@ fn has_reached(known: &Knowledge, service: &Service, condition: Condition) -> bo
     }
 }
 
+/// Whether a task of a project will stop for a successor that is being prepared.
+pub(super) fn is_being_replaced(known: &Knowledge, service: &Service, task: &TaskReport) -> bool {
+    service.spec.project().is_some()
+        && task.template != service.template
+        && tasks_of(known, task.service).any(|next| {
+            (next.slot, next.template, next.desired)
+                == (task.slot, service.template, TaskState::Ready)
+        })
+}
+
 /// The tasks of a service on all living nodes. Reports from before a node's restart are left out, because it may have
 /// rebooted.
-fn tasks_of(known: &Knowledge, service: ServiceId) -> impl Iterator<Item = &TaskReport> {
+pub(super) fn tasks_of(known: &Knowledge, service: ServiceId) -> impl Iterator<Item = &TaskReport> {
     let others = known.tasks.reports.iter().filter(|(node, reports)| {
         known.holds(node, reports) && known.nodes.presence.is_current(node, reports.incarnation)
     });

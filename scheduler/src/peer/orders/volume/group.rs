@@ -66,9 +66,10 @@ fn homes_on<'a>(
 fn companions(desired: &Desired, slot: &SlotKey) -> Vec<SlotKey> {
     let services = desired.catalog.services();
     let stack = services.get(&slot.0).and_then(|one| one.spec.stack());
-    let of_stack = services
-        .iter()
-        .filter(|(_, one)| stack.is_some() && one.spec.stack() == stack);
+    // Projects can share namespaces with each other.
+    let of_stack = services.iter().filter(|(_, one)| {
+        stack.is_some() && (one.spec.stack() == stack || one.spec.project().is_some())
+    });
     let (ids, specs): (Vec<ServiceId>, Vec<&ServiceSpec>) =
         of_stack.map(|(id, one)| (*id, &*one.spec)).unzip();
     let mut groups = placement::groups(&specs).into_iter();
