@@ -264,6 +264,8 @@ pub struct Overlay {
     pub relays: BTreeSet<NodeId>,
     /// The host names and short ids of containers, in lower case.
     pub host_names: BTreeMap<String, Vec<Backend>>,
+    /// The Compose project of each service that has one.
+    pub projects: BTreeMap<ServiceId, String>,
     /// Guests of this node that ask their engine's resolver only after this node, for the names that it does not know.
     pub late_guests: BTreeSet<TaskId>,
     /// The services whose websites only some ranges may visit.

@@ -46,9 +46,32 @@ impl Lookup<'_> {
             let found = networks.iter().find_map(|network| find(name, *network));
             found.or_else(|| networks.iter().find_map(on_named))
         };
-        found(&|name, network| self.find_on(name, network, false))
+        found(&|name, network| self.find_on(name, network, |_, one| !one.is_guest))
             .or_else(|| found(&|name, network| self.find_host(name, network)))
-            .or_else(|| found(&|name, network| self.find_on(name, network, true)))
+            .or_else(|| found(&|name, network| self.find_on(name, network, |_, one| one.is_guest)))
+    }
+
+    /// Like [`Self::find`], for a task of this node. The services of its own project come first.
+    pub(super) fn find_for(
+        &self,
+        task: Option<TaskId>,
+        name: &str,
+        networks: &[NetworkId],
+    ) -> Option<Vec<AddressPair>> {
+        let overlay = self.virtual_addresses.overlay();
+        let project = task.and_then(|task| {
+            overlay
+                .projects
+                .get(&self.directory.own_task(task)?.service)
+        });
+        let is_own = |id: &ServiceId, _: &Service| overlay.projects.get(id) == project;
+        project
+            .and_then(|_| {
+                networks
+                    .iter()
+                    .find_map(|network| self.find_on(name, *network, is_own))
+            })
+            .or_else(|| self.find(name, networks))
     }
 
     /// The addresses of the containers on a network that have this host name or short id.
@@ -71,17 +94,17 @@ impl Lookup<'_> {
         is_same.then_some(rest)
     }
 
-    /// The addresses of a name on one network, either among its guests or among its services.
+    /// The addresses of a name on one network, among the services that count.
     fn find_on(
         &self,
         name: &str,
         network: NetworkId,
-        are_guests: bool,
+        counts: impl Fn(&ServiceId, &Service) -> bool,
     ) -> Option<Vec<AddressPair>> {
         let mut found: Option<Vec<AddressPair>> = None;
         for (id, aliases) in &self.directory.networks.get(&network)?.services {
             let service = self.directory.services.get(id);
-            let Some(service) = service.filter(|service| service.is_guest == are_guests) else {
+            let Some(service) = service.filter(|service| counts(id, service)) else {
                 continue;
             };
             let own = std::iter::once(&service.name).chain(aliases);
@@ -278,6 +301,29 @@ mod tests {
         assert_eq!(lookup.find("web", &[other, NETWORK]), of_service);
         let of_guest = lookup.find("web", &[other]);
         assert!(of_guest.is_some() && of_guest != of_service);
+    }
+
+    #[test]
+    fn a_task_finds_the_service_of_its_own_project_first() {
+        let (mut directory, local) = (samples::directory(), samples::local());
+        let shared = directory.networks.get_mut(&NETWORK).unwrap();
+        shared.services.insert(ServiceId(30), vec!["web".into()]);
+        let task = *local.tasks.keys().next().unwrap();
+        let mut overlay = crate::directory::Overlay::default();
+        overlay
+            .projects
+            .insert(directory.own_task(task).unwrap().service, "app".into());
+        let virtual_addresses = VirtualAddresses::default();
+        virtual_addresses.update(&local, &directory);
+        virtual_addresses.set_overlay(overlay.into());
+        let lookup = Lookup {
+            directory: &directory,
+            local: &local,
+            virtual_addresses: &virtual_addresses,
+        };
+        let find = |task, name| lookup.find_for(task, name, &[NETWORK]).unwrap();
+        assert_eq!(find(None, "web").len(), 2);
+        assert_eq!(find(Some(task), "web"), find(None, "app_web"));
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub(super) struct AskingContainer {
     /// `None` if the container belongs to no task. Such a container may look up names only on the network on which its
     /// question came.
     pub(super) task: Option<TaskId>,
-    /// The network on which the question came, then the other networks of the task.
+    /// Its networks in Docker's order: by their names, and internal ones last.
     pub(super) networks: Vec<NetworkId>,
 }
 
@@ -34,9 +34,16 @@ pub(super) fn find(
     let found = tasks.find(|(_, networks)| networks.get(&network) == Some(&address));
     let others = found.into_iter().flat_map(|(_, networks)| networks.keys());
     let others = others.filter(|other| **other != network);
+    let mut networks = Vec::from_iter(std::iter::once(&network).chain(others).copied());
+    networks.sort_by_key(|id| {
+        local
+            .networks
+            .get(id)
+            .map(|one| (one.is_internal, &one.name))
+    });
     AskingContainer {
         task: found.map(|(task, _)| *task),
-        networks: std::iter::once(&network).chain(others).copied().collect(),
+        networks,
     }
 }
 

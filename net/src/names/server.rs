@@ -14,7 +14,7 @@ use hickory_proto::{
         rdata::{A, AAAA},
     },
 };
-use shoal_membership::NetworkId;
+use shoal_membership::{NetworkId, TaskId};
 use tokio::{
     net::{TcpListener, TcpStream, UdpSocket},
     time::{sleep, timeout},
@@ -198,7 +198,7 @@ impl Names {
         }
         let client = asking_container::find(&local, network, from);
         let is_late = |task| self.virtual_addresses.overlay().late_guests.contains(&task);
-        let known = match self.look_up(&message, &client.networks) {
+        let known = match self.look_up(&message, client.task, &client.networks) {
             None if client.task.is_some_and(is_late) => Err(ResponseCode::ServFail),
             // A forwarded question could carry data out of an internal network. So it is refused, even if its sender
             // seems to be on another network, too: the address may be forged.
@@ -237,6 +237,7 @@ impl Names {
     fn look_up(
         &self,
         message: &Message,
+        task: Option<TaskId>,
         networks: &[NetworkId],
     ) -> Option<Result<Vec<RData>, ResponseCode>> {
         if message.metadata.op_code != OpCode::Query {
@@ -261,7 +262,7 @@ impl Names {
         if let Some(address) = reverse::address(query.name()) {
             return lookup.reverse(address, networks, query.query_type());
         }
-        let pairs = lookup.find(name.trim_end_matches('.'), networks)?;
+        let pairs = lookup.find_for(task, name.trim_end_matches('.'), networks)?;
         let asked = |kind| [kind, RecordType::ANY].contains(&query.query_type());
         let v4 = pairs.iter().map(|pair| RData::A(A(pair.v4)));
         let v6 = pairs.iter().filter_map(|pair| pair.v6);
@@ -298,7 +299,7 @@ mod tests {
             let answer = names.answer(NETWORK, stranger, &bytes, Transport::Udp);
             prop_assert_eq!(runtime.block_on(answer), None);
             if let Ok(message) = Message::from_vec(&bytes)
-                && let Some(found) = names.look_up(&message, &[NETWORK])
+                && let Some(found) = names.look_up(&message, None, &[NETWORK])
             {
                 reply(&message, found, Transport::Udp);
             }

@@ -15,6 +15,11 @@ const SHORT_ID: usize = 12;
 
 pub(super) fn of(view: &ClusterView) -> Overlay {
     let mut overlay = Overlay::default();
+    overlay.projects = view
+        .services
+        .values()
+        .filter_map(|service| Some((service.id, service.spec.project()?.to_owned())))
+        .collect();
     overlay.visitors = view
         .services
         .values()
@@ -58,6 +63,7 @@ pub(super) fn of(view: &ClusterView) -> Overlay {
         let chosen = template::host_name(&service.spec, report, node).filter(|name| {
             !(node.is_demoted && name.contains('.') && name.ends_with(&node.hostname))
         });
+        let chosen = chosen.or_else(|| service.spec.default_host_name(report.slot.number()));
         id.into_iter()
             .chain(chosen.as_deref())
             .for_each(|name| add(name, report.id, task.node));
