@@ -207,10 +207,12 @@ impl Owner {
                     self.input(Input::Tick);
                 }
                 Some(event) = sources.runtime.next() => {
-                    if event.change.state().is_terminal() {
-                        self.tasks.clear_files(event.task);
+                    let mut change = task_change(event.task, event.change);
+                    match change.state.is_terminal() {
+                        true => self.tasks.clear_files(event.task),
+                        false => change.error = self.tasks.trouble(event.task).unwrap_or_default(),
                     }
-                    self.input(Input::Task(task_change(event.task, event.change)));
+                    self.input(Input::Task(change));
                 }
                 Some(request) = sources.requests.orders.recv() => self.order(request),
                 Some(request) = sources.requests.typed.recv() => self.answer_request(request),

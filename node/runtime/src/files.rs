@@ -5,6 +5,7 @@
 //! in its spec. A plain process finds the two folders in `SHOAL_SECRETS_DIR` and `SHOAL_CONFIGS_DIR`.
 
 mod edits;
+mod links;
 mod programs;
 
 use std::{
@@ -274,6 +275,7 @@ impl TaskFilesFolder {
         if self.is_own() {
             // This fails if the agent had no fences.
             let _ = fs::remove_dir_all(self.fences());
+            let _ = fs::remove_dir_all(self.links());
             // This fails if the folder contains anything else. Then it stays.
             let _ = fs::remove_dir(&self.folder);
         }

@@ -109,6 +109,11 @@ pub trait Runtime: Send + Sync {
         None
     }
 
+    /// What is wrong with a task that goes on all the same, for people. If that changes, the task's state is reported again.
+    fn trouble(&self, _task: TaskId) -> Option<String> {
+        None
+    }
+
     /// The last health check of a task that is not removed yet. `None`: there was none, or its result is not known.
     fn last_check(&self, task: TaskId) -> BoxFuture<'_, Option<HealthCheck>>;
 

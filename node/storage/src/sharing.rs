@@ -223,7 +223,7 @@ async fn check(shared: &Shared, mounts: &Mounts) -> Option<()> {
         let users = shared.engine.users_of(&name).await.ok()?;
         for user in users.iter().filter(|user| !runs && user.is_task) {
             tracing::warn!(%volume, container = %user.name, "the mount of a shared volume has ended: restarting a task that uses it");
-            shared.engine.kill(&user.name).await.ok()?;
+            shared.engine.crash(&user.name).await.ok()?;
         }
         if runs && !users.is_empty() {
             continue;

@@ -88,6 +88,10 @@ impl Runtimes {
         }
     }
 
+    pub(super) fn trouble(&self, task: TaskId) -> Option<String> {
+        self.of(task)?.trouble(task)
+    }
+
     /// The address of a task in its own network, if it has one.
     fn address(&self, task: TaskId) -> Option<IpAddr> {
         let known = self.all.iter().find(|runtime| runtime.knows(task));

@@ -74,6 +74,11 @@ impl TaskThread {
         self.runtimes.extend(task, until);
     }
 
+    /// What is wrong with a task that goes on.
+    pub(crate) fn trouble(&self, task: TaskId) -> Option<String> {
+        self.runtimes.trouble(task)
+    }
+
     pub(crate) fn stop(&self, task: TaskId) {
         self.send(Request::Stop(task));
     }

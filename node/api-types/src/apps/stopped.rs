@@ -51,3 +51,10 @@ pub fn set(json: &mut Value, stops: bool) {
         task["Placement"]["Constraints"] = others.chain(stops.then_some(NOWHERE)).collect();
     }
 }
+
+/// Changes a spec so that the service gets new tasks, which keep the containers. `now`: the spec that the service has.
+pub fn restart(json: &mut Value, now: &ServiceSpec) {
+    let forced = now.task_template.force_update.saturating_add(1);
+    json["TaskTemplate"]["ForceUpdate"] = forced.into();
+    json["Labels"][ServiceSpec::RESTART_LABEL] = forced.to_string().into();
+}

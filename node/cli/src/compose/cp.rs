@@ -139,6 +139,7 @@ pub(super) async fn run(
         false,
     )?;
     one_off.draft.extras.joins.clear();
+    one_off.draft.extras.foreign_joins.clear();
     one_off.place(&Cluster::fetch(&session.client).await?, None)?;
     one_off
         .with_container(session, Default::default(), false, copy)

@@ -31,7 +31,7 @@ impl Draft {
         *place = list.into();
     }
 
-    /// Makes the deployment replace the tasks, even if nothing else changes. `now`: the spec that the service has.
+    /// Makes the deployment replace the containers, even if nothing else changes. `now`: the spec that the service has.
     pub(super) fn force_update(&mut self, now: &ServiceSpec) {
         self.json["TaskTemplate"]["ForceUpdate"] =
             now.task_template.force_update.saturating_add(1).into();

@@ -79,12 +79,20 @@ impl Folders<'_> {
         session: &mut Session,
         drafts: &mut [Draft],
     ) -> Result<(), CliError> {
+        let joined = super::other_apps::join(session, drafts).await?;
         let (specs, mut warnings) = (
             Vec::from_iter(drafts.iter().map(Draft::spec)),
             BTreeSet::new(),
         );
         for group in groups(&specs, &self.cluster.me) {
-            let members = Vec::from_iter(group.iter().map(|index| &specs[*index]));
+            let foreign = joined.iter().filter(|other| {
+                let mut names = group
+                    .iter()
+                    .flat_map(|index| drafts[*index].extras.foreign_joins.values());
+                names.any(|name| *name == other.name)
+            });
+            // The data of the other app decides first.
+            let members = Vec::from_iter(foreign.chain(group.iter().map(|index| &specs[*index])));
             let has_data = group.iter().any(|index| {
                 let spec = &specs[*index];
                 let stays = spec.data_policy() == DataPolicy::Home;
@@ -92,7 +100,7 @@ impl Folders<'_> {
                     || self.is_bound(spec)
                     || (stays && volumes(spec).next().is_some())
             });
-            if !has_data && group.len() == 1 {
+            if !has_data && members.len() == 1 {
                 continue;
             }
             let home = self.home_for(&members)?;

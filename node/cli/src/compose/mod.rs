@@ -26,6 +26,7 @@ mod listing;
 mod logs;
 mod mirror;
 mod one_off;
+mod other_apps;
 mod planning;
 mod project;
 mod ps;

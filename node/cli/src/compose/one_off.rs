@@ -169,6 +169,7 @@ impl OneOff {
         // A global task records no home, so moves and copies take no notice of it. But new data needs one.
         if !homes.is_empty()
             && self.draft.extras.joins.is_empty()
+            && self.draft.extras.foreign_joins.is_empty()
             && (self.model.mode.is_global() || homes.iter().all(Option::is_some))
         {
             self.draft.json["Mode"] = json!({"Global": {}});

@@ -150,8 +150,10 @@ impl<'a> Planning<'a> {
                     };
                     draft = kept;
                 }
-                if is_forced || is_ended {
+                if is_forced {
                     draft.force_update(&now.spec);
+                } else if is_ended {
+                    stopped::restart(&mut draft.json, &now.spec);
                 }
             }
             plan.services.push(draft.finish());

@@ -96,7 +96,7 @@ pub(super) struct RestartArgs {
 }
 
 /// Ends the containers of services if the user wants another grace period than their nodes would give them. The order for
-/// the services must follow at once: a node waits only a second before it replaces such a container.
+/// the services must follow at once: a node of an earlier version replaces such a container after a second.
 pub(super) async fn halt<'a>(
     session: &Session,
     services: impl IntoIterator<Item = &'a Deployed>,
@@ -395,7 +395,7 @@ async fn renew(
             || needs_new_tasks(session, &service).await?
         {
             let mut draft = Draft::new((service.name.clone(), service.object.spec.json().clone()));
-            draft.force_update(&service.spec);
+            stopped::restart(&mut draft.json, &service.spec);
             stopped::set(&mut draft.json, false);
             folder.iter().try_for_each(|project| {
                 travelling::refresh(project, &mut draft, &mut plan.files)
@@ -404,6 +404,10 @@ async fn renew(
             chosen.push(service);
         }
     }
+    // A task waits only for those dependents whose restart is already known.
+    let order = waves(&chosen).concat();
+    plan.services
+        .sort_by_key(|(name, _)| order.iter().position(|one| one.name == *name));
     let existing = Deployed::objects(&chosen);
     let changes = Changes::of(
         session,
@@ -417,12 +421,14 @@ async fn renew(
     if args.dry_run {
         return forecast::show(session, changes.planned()).await;
     }
-    halt(
-        session,
-        &chosen,
-        restart.map_or(Ending::Usual, |restart| restart.stop.grace.ending()),
-    )
-    .await?;
+    for wave in waves(&chosen) {
+        halt(
+            session,
+            wave,
+            restart.map_or(Ending::Usual, |restart| restart.stop.grace.ending()),
+        )
+        .await?;
+    }
     let ids = changes.make(session, WriteArgs::default()).await?;
     if let Some(project) = folder
         && Cluster::fetch(&session.client).await?.is_local

@@ -8,6 +8,7 @@ use shoal_api_types::{
 };
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
+use shoal_scheduler::spec::ServiceSpec;
 
 use crate::{pinning, plan::planned_change, registry::RegistryArgs, session::Session, x_shoal};
 
@@ -168,6 +169,12 @@ impl<'a> StackService<'a> {
 /// Keeps the counter that `service update --force` has raised. Without it, the deployment would replace the tasks
 /// again.
 fn keep_forced(spec: &mut Value, service: &Service) {
+    let label = ServiceSpec::RESTART_LABEL;
+    if let Some(restart) = service.spec.labels.get(label)
+        && spec["Labels"][label].is_null()
+    {
+        spec["Labels"][label] = restart.as_str().into();
+    }
     let forced = service.spec.json().pointer("/TaskTemplate/ForceUpdate");
     if let (Some(forced), Some(task)) = (forced, spec.get_mut("TaskTemplate")) {
         task["ForceUpdate"] = forced.as_u64().max(task["ForceUpdate"].as_u64()).into();

@@ -196,7 +196,13 @@ impl EngineClient {
         let shared = self.0.as_ref().ok_or_else(absent)?;
         shared.networks.promised.add(wanted.id);
         shared.unused.notify_one();
-        let made = shared.networks.ensure(&docker, &shared.owner, wanted);
+        let made = async {
+            shared
+                .networks
+                .free_range(&docker, &shared.owner, wanted)
+                .await;
+            shared.networks.ensure(&docker, &shared.owner, wanted).await
+        };
         let made = timeout(NETWORK_TIME_MAX, made).await;
         let made = made.unwrap_or(Err(EngineError::Unreachable));
         made.map_err(|trouble| EngineRefusal {

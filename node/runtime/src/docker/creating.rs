@@ -32,7 +32,7 @@ use crate::{Change, wish::Wish};
 
 /// Why a task did not start if the engine is lost and does not return in time.
 const NO_ENGINE: &str = "the container engine does not answer";
-/// A removed macvlan network holds its interface and its subnet until its last task has stopped.
+/// A removed network holds its subnet, and a macvlan network its interface, until its last task has stopped.
 const PREDECESSOR_TIME: std::time::Duration = std::time::Duration::from_secs(15);
 
 /// Why a task has no running container.
@@ -48,6 +48,11 @@ pub(super) enum NoContainer {
 }
 
 impl NoContainer {
+    /// Whether the reason has nothing to do with the container.
+    pub(super) fn is_interruption(&self) -> bool {
+        matches!(self, Self::Unwanted | Self::EngineLost)
+    }
+
     /// The task's final state.
     pub(super) fn change(self) -> Change {
         let at = wall_time::now();
@@ -79,7 +84,13 @@ impl Watcher {
         found: Option<FoundContainer>,
     ) -> Result<String, NoContainer> {
         let (container, networks) = match found {
-            Some(found) if found.was_started => return Ok(found.container),
+            Some(found) if found.was_started => {
+                // A clone may have replaced the container while no agent ran.
+                if self.launch.spec.keeps_containers() {
+                    self.aim_fence(&found.container)?;
+                }
+                return Ok(found.container);
+            }
             Some(found) => (found.container, self.networks().await?),
             None => {
                 self.tell(Change::Preparing);
@@ -90,7 +101,19 @@ impl Watcher {
         self.shared.set_container(self.task(), &container);
         self.take_name(&container).await;
         self.aim_fence(&container)?;
-        self.start(&container, &networks).await?;
+        let is_halted = self.shared.ends.is_halted(self.task());
+        let has_started = self
+            .shared
+            .change(self.task(), |task| task.started_by_hand)
+            .flatten()
+            .is_some();
+        if !has_started {
+            self.start(&container, &networks, is_halted).await?;
+        }
+        self.shared.ends.forget_stop(self.task());
+        if is_halted {
+            return Ok(container);
+        }
         if self.launch.spec.is_one_off() {
             self.await_client(&container).await?;
         }
@@ -130,6 +153,12 @@ impl Watcher {
         loop {
             let docker = self.engine().await?;
             let (networks, owner) = (&self.shared.networks, &self.shared.owner);
+            if !networks.free_range(&docker, owner, network).await
+                && began.elapsed() < PREDECESSOR_TIME
+            {
+                sleep(RETRY_MIN).await;
+                continue;
+            }
             match networks.ensure(&docker, owner, network).await {
                 Ok(network) => return Ok(network),
                 Err(EngineError::Unreachable) => {}
@@ -184,7 +213,7 @@ impl Watcher {
         let mut pause = RETRY_MIN;
         loop {
             let docker = self.engine().await?;
-            let trouble = match self.try_create(&docker, &made).await {
+            let trouble = match self.try_create(&docker, &made, networks).await {
                 Ok(container) => return Ok(container),
                 Err(trouble) => trouble,
             };
@@ -208,6 +237,7 @@ impl Watcher {
         &mut self,
         docker: &Docker,
         made: &Container,
+        networks: &[LocalNetwork],
     ) -> Result<String, EngineError> {
         let image = self.image(docker).await?;
         self.create_folders(docker).await?;
@@ -220,9 +250,14 @@ impl Watcher {
         let options = CreateContainerOptionsBuilder::default()
             .name(&made.name)
             .build();
+        body.image = Some(image);
+        if self.launch.spec.keeps_containers()
+            && let Some(container) = self.inherit(docker, &mut body, networks).await?
+        {
+            return Ok(container);
+        }
         // This never fails, because nothing closes the semaphore.
         let _permit = self.shared.starts.acquire().await;
-        body.image = Some(image);
         super::log_limit::apply(&self.shared, docker, &mut body).await;
         let created = super::safe_filling::create(docker, &self.launch.spec, options, body).await?;
         if !facts.limits_memory && self.memory_limit() > 0 {
@@ -276,13 +311,15 @@ impl Watcher {
         &mut self,
         container: &str,
         networks: &[LocalNetwork],
+        is_halted: bool,
     ) -> Result<(), NoContainer> {
         let mut pause = RETRY_MIN;
         loop {
             let docker = self.engine().await?;
             // The container must not start without one of its networks.
             if self.attach(&docker, container, networks).await?
-                && (self.launch.spec.is_one_off()
+                && (is_halted
+                    || self.launch.spec.is_one_off()
                     || self.try_start(&docker, container, networks).await?)
             {
                 return Ok(());
@@ -308,7 +345,12 @@ impl Watcher {
     }
 
     /// Gives a container other addresses, because another container has one of them.
-    async fn change_addresses(&self, docker: &Docker, container: &str, networks: &[LocalNetwork]) {
+    pub(super) async fn change_addresses(
+        &self,
+        docker: &Docker,
+        container: &str,
+        networks: &[LocalNetwork],
+    ) {
         tracing::info!(task = %self.task(), "another container has the address of a task: the task gets a new address");
         self.shared.networks.given.free(self.task());
         for network in networks
@@ -356,6 +398,25 @@ impl Watcher {
         container: &str,
         networks: &[LocalNetwork],
     ) -> Result<bool, NoContainer> {
+        // The DNS server must know the container at its first question, or `db` could be that of another app.
+        if self.launch.spec.project().is_some() {
+            let addresses = networks
+                .iter()
+                .filter(|one| !is_lan(one))
+                .filter_map(|one| {
+                    Some((
+                        one.id,
+                        self.endpoint_on(one, networks)
+                            .ipam_config?
+                            .ipv4_address?
+                            .parse()
+                            .ok()?,
+                    ))
+                });
+            self.shared
+                .networks
+                .announce(self.task(), addresses.collect());
+        }
         let started = {
             let _permit = self.shared.starts.acquire().await;
             let options = None::<StartContainerOptions>;

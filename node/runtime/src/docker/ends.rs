@@ -29,6 +29,8 @@ const FOLDER: &str = "container-ends";
 const BOOT: &str = "boot";
 const STOPPED: &str = "stopped";
 const ENDED: &str = "ended";
+/// Another program has stopped the container: see `halting.rs`.
+const HALTED: &str = "halted";
 
 /// The records of ended containers.
 pub(super) struct Ends {
@@ -73,6 +75,31 @@ impl Ends {
         self.write(task, STOPPED);
     }
 
+    /// Takes [`Self::record_stop`] back.
+    pub(super) fn forget_stop(&self, task: TaskId) {
+        // If the file stays, a later failure counts as a stop.
+        let _ = fs::remove_file(self.file(task, STOPPED));
+    }
+
+    pub(super) fn has_rebooted(&self) -> bool {
+        self.has_rebooted.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_halted(&self, task: TaskId) -> bool {
+        self.file(task, HALTED).exists()
+    }
+
+    pub(super) fn set_halted(&self, task: TaskId, is_so: bool) {
+        if is_so {
+            self.write(task, HALTED);
+        } else if fs::remove_file(self.file(task, HALTED)).is_ok()
+            // After a power cut, this file would keep the service down.
+            && let Ok(folder) = File::open(&self.folder)
+        {
+            tokio::task::spawn_blocking(move || folder.sync_all());
+        }
+    }
+
     /// Records how a task's container ended, so that later calls return the same. Returns the task's final state.
     /// `was_stopped` says whether the task was stopped by this run of the agent, or with its engine. An earlier record
     /// takes precedence.
@@ -109,7 +136,7 @@ impl Ends {
 
     /// Deletes the record of a task whose container is gone.
     pub(super) fn forget(&self, task: TaskId) {
-        for what in [STOPPED, ENDED] {
+        for what in [STOPPED, ENDED, HALTED] {
             // Usually at most one of these files exists. If one can't be deleted, the next start of the agent tries
             // again.
             let _ = fs::remove_file(self.file(task, what));

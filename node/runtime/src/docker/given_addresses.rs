@@ -58,6 +58,20 @@ impl GivenAddresses {
         Some(address)
     }
 
+    /// Gives a task the address that its container already has. Returns false if another task has got it meanwhile.
+    pub(super) fn keep(&self, task: TaskId, network: NetworkId, address: Ipv4Addr) -> bool {
+        let mut held = self.held();
+        let is_free = held
+            .of_tasks
+            .values()
+            .all(|of| of.get(&network) != Some(&address));
+        held.of_tasks
+            .entry(task)
+            .or_default()
+            .extend(is_free.then_some((network, address)));
+        is_free
+    }
+
     /// Forgets the addresses of a task.
     pub(super) fn free(&self, task: TaskId) {
         self.held().of_tasks.remove(&task);

@@ -20,6 +20,8 @@ pub(super) const PLACE: &str = "shoal.place";
 pub const LAUNCH: &str = "shoal.launch";
 /// The label with the task's id. The engine's events contain it.
 pub(super) const TASK: &str = "com.docker.swarm.task.id";
+/// The label by which a later task knows whether it can inherit the container.
+pub(super) const FINGERPRINT: &str = "shoal.fingerprint";
 /// Compose's label with the number of the replica.
 pub(super) const NUMBER: &str = "com.docker.compose.container-number";
 

@@ -1,6 +1,6 @@
 //! Reads the logs of containers from their engine.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bollard::{
     Docker,
@@ -9,17 +9,47 @@ use bollard::{
 };
 use futures_util::StreamExt;
 use jiff::Timestamp;
+use shoal_scheduler::task::TaskId;
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{engine::Engine, error::EngineError};
+use super::{engine::Engine, error::EngineError, watchers::Shared};
 use crate::{LogLine, LogLines, LogOptions, LogStream, NoLog, log_position::LogPosition};
 
 /// How many lines are read ahead for a slow client.
 const LINES_AHEAD: usize = 64;
+/// The maximum number of last lines that are collected in memory.
+const TAIL_MAX: u64 = 1_000;
 /// Pause before a followed log is read again.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum size of a part of a line, in bytes. Engines split lines at the same size.
 const PIECE_MAX: usize = 16 * 1024;
+
+impl Shared {
+    /// The container with a task's log, and options that leave out the lines of the container's other tasks. The oldest task
+    /// that is still known has all earlier lines.
+    pub(super) fn log_of(
+        &self,
+        task: TaskId,
+        mut options: LogOptions,
+    ) -> Option<(String, LogOptions)> {
+        let tasks = self.tasks();
+        let own = tasks.get(&task)?;
+        let is_known = |at: &Duration| {
+            tasks
+                .values()
+                .any(|other| other.passed_on.as_ref().is_some_and(|(_, end)| end == at))
+        };
+        options.since = options.since.max(own.inherited_at.filter(is_known));
+        let Some((container, end)) = own.passed_on.clone() else {
+            return Some((own.container.clone()?, options));
+        };
+        (options.follow, options.until) = (
+            false,
+            Some(options.until.map_or(end, |until| until.min(end))),
+        );
+        Some((container, options))
+    }
+}
 
 /// Reads the log of a container. With `follow`, reading continues after a restart of the engine if the container still
 /// exists.
@@ -94,6 +124,10 @@ impl Reader {
         if let Some(since) = self.place.since() {
             (options.since, options.tail) = (Some(since), None);
         }
+        // The engine would count the lines after `until`, too.
+        let has_end = options.until.is_some() && !options.follow;
+        let tail = options.tail.take_if(|tail| has_end && *tail <= TAIL_MAX);
+        let mut last = VecDeque::new();
         let mut known = self.place.known();
         let asked = Some(engine_options(&options));
         let mut output = std::pin::pin!(docker.logs(&self.container, asked));
@@ -108,9 +142,19 @@ impl Reader {
                     continue;
                 }
                 self.place.record(piece.at);
-                if self.lines.send(Ok(piece)).await.is_err() {
+                if let Some(tail) = tail {
+                    last.push_back(piece);
+                    if last.len() as u64 > tail {
+                        last.pop_front();
+                    }
+                } else if self.lines.send(Ok(piece)).await.is_err() {
                     return End::NoReader;
                 }
+            }
+        }
+        for piece in last {
+            if self.lines.send(Ok(piece)).await.is_err() {
+                return End::NoReader;
             }
         }
         End::LogEnded

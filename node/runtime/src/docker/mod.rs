@@ -1,7 +1,8 @@
 //! The Docker runtime: it runs each task as a container of this machine's engine.
 //!
 //! The engine is Docker, or another one with Docker's API, such as Podman. The labels of a container contain what the
-//! agent must know about its task after a restart. Only how a container ended is stored elsewhere (`ends.rs`).
+//! agent must know about its task after a restart. The data directory records how a container ended (`ends.rs`), and
+//! which task has inherited it (`holders.rs`).
 //!
 //! The runtime changes only what Shoal created, so it can share the engine with a Docker Swarm. After each event of the
 //! engine, the runtime inspects the container. It never derives a task's state from the event itself. If the engine
@@ -27,11 +28,14 @@ mod folders;
 mod freezer;
 mod gate;
 mod given_addresses;
+mod halting;
+mod holders;
 mod hooks;
 mod image_fit;
 mod image_source;
 mod images;
 mod incomplete_images;
+mod inheriting;
 mod labels;
 mod lan_networks;
 mod last_seen;
@@ -63,12 +67,15 @@ mod samples;
 mod security;
 mod shared_volumes;
 mod socket_mounts;
+mod strays;
 mod task_volumes;
 #[cfg(test)]
 mod tests;
 mod timeouts;
+mod troubles;
 mod unfit;
 mod unnamed_volumes;
+mod updated_images;
 mod used_ranges;
 mod volumes;
 mod watcher;
@@ -110,6 +117,8 @@ pub use self::{
     networks::NetworkSource,
     quiet_tasks::Paused,
     shared_volumes::MOUNT_LABEL,
+    strays::Stray,
+    updated_images::UpdatedImage,
 };
 use self::{
     ends::Ends, engine::Engine, images::Images, networks::Networks, task_volumes::TaskVolumes,
@@ -211,6 +220,8 @@ impl DockerRuntime {
             owner,
             place: data_dir_place::of(&settings.data_dir),
             ends: Ends::open(&settings.data_dir, boot),
+            holders: holders::Holders::open(&settings.data_dir),
+            strays_changed: Notify::new(),
             is_expected: settings.is_expected,
             timeouts,
             node: settings.node,
@@ -339,6 +350,18 @@ impl Runtime for DockerRuntime {
         self.shared.tasks().get(&task)?.address
     }
 
+    fn trouble(&self, task: TaskId) -> Option<String> {
+        Some(
+            self.shared
+                .tasks()
+                .get(&task)?
+                .trouble
+                .as_ref()?
+                .words
+                .clone(),
+        )
+    }
+
     fn last_check(&self, task: TaskId) -> BoxFuture<'_, Option<HealthCheck>> {
         Box::pin(async move {
             let (docker, container) = (self.shared.engine.now()?, self.shared.container_of(task)?);
@@ -353,9 +376,8 @@ impl Runtime for DockerRuntime {
 
     fn logs(&self, task: TaskId, options: LogOptions) -> LogLines {
         let _entered = self.shared.handle.enter();
-        let container = self.shared.container_of(task);
-        match container {
-            Some(container) => logs::stream(&self.shared.engine, container, options),
+        match self.shared.log_of(task, options) {
+            Some((container, options)) => logs::stream(&self.shared.engine, container, options),
             None => LogLines::new(mpsc::channel(1).1),
         }
     }

@@ -20,9 +20,10 @@ use super::{
     EngineFacts, EngineNews,
     engine::NoEngine,
     error::short,
+    halting,
     labels::{self, ContainerOwner},
     leftovers,
-    observed::{Observed, address, observe},
+    observed::{Observed, address, gone, observe},
     other_containers::guests,
     used_ranges,
     watcher::{self, FoundContainer},
@@ -104,7 +105,7 @@ pub(super) async fn run(shared: Arc<Shared>, news: mpsc::Sender<EngineNews>) {
                 attend(&shared, docker, facts, &news).await;
                 shared.engine.set(None);
                 // The containers may have ended with the engine.
-                shared.look(None);
+                shared.look();
                 tracing::warn!(%socket, "lost the container engine; waiting for it");
             }
             Err(error) => {
@@ -228,11 +229,15 @@ async fn attend(
         shared.watch(launch, Some(found), Some(change));
     }
     shared.ends.finish_check(|task| shared.knows(task));
+    shared
+        .holders
+        .retain(|container| shared.has_container(container));
     if news.send(up).await.is_err() {
         return;
     }
     shared.engine.set(Some(docker.clone()));
-    shared.look(None);
+    shared.strays_changed.notify_one();
+    shared.look();
     shared.guests_changed.notify_one();
     // Don't wait for this: it may take as long as the old tasks need to stop.
     let clearing = leftovers::clear(shared.clone(), docker.clone());
@@ -276,8 +281,9 @@ async fn listen(
 }
 
 fn pass_on(shared: &Shared, event: EventMessage) {
-    let labels = event.actor.and_then(|actor| actor.attributes);
-    let Some(task) = labels.as_ref().and_then(labels::task) else {
+    let actor = event.actor.unwrap_or_default();
+    let (id, labels) = (actor.id.unwrap_or_default(), actor.attributes);
+    let Some(first) = labels.as_ref().and_then(labels::task) else {
         let container = labels.as_ref().and_then(|labels| labels.get("container"));
         match event.action.as_deref() {
             // The first two are events of a network. A container is listed only after it has started, which may take
@@ -293,11 +299,22 @@ fn pass_on(shared: &Shared, event: EventMessage) {
     };
     // Each health check causes three `exec_` events. They say nothing about the container.
     let action = event.action.unwrap_or_default();
-    if action == "kill" {
-        shared.set_signalled(task, true);
+    if action.starts_with("exec_") {
+        return;
     }
-    if !action.starts_with("exec_") {
-        shared.look(Some(task));
+    let holder = shared.holder_of(&id);
+    if let Some(task) = holder {
+        let signal = labels.as_ref().and_then(|all| all.get("signal"));
+        shared.note_event(task, &action, signal.map(String::as_str));
+    }
+    let is_held = holder.and_then(|task| shared.change(task, |task| task.has_ended)) == Some(false);
+    match action.as_str() {
+        "start" if !is_held => shared.strays_changed.notify_one(),
+        "destroy" => shared.end_troubles_of(&id),
+        _ => {}
+    }
+    for task in shared.tasks().values().filter(|task| task.first == first) {
+        task.watched.look.notify_one();
     }
 }
 
@@ -312,15 +329,30 @@ async fn take_over_containers(
         .all(true)
         .filters(&HashMap::from([("label", vec![label])]))
         .build();
-    let containers = match docker.list_containers(Some(options)).await {
+    let mut containers = match docker.list_containers(Some(options)).await {
         Ok(containers) => containers,
         Err(error) => {
             tracing::warn!(%error, "can't list the engine's containers");
             return None;
         }
     };
-    let mut found = Vec::new();
+    // Of a container and its clones, the recorded one belongs to the task, or else the oldest. The newest is listed first.
+    containers.reverse();
+    containers.sort_by_cached_key(|one| {
+        (
+            one.id
+                .as_ref()
+                .and_then(|id| shared.holders.read(id))
+                .is_none(),
+            one.created,
+        )
+    });
+    let mut found: Vec<(Assignment, FoundContainer, Change)> = Vec::new();
     for container in containers {
+        let first = container.labels.as_ref().and_then(labels::task);
+        if found.iter().any(|(_, other, _)| Some(other.first) == first) {
+            continue;
+        }
         found.extend(take_over(shared, docker, container).await);
     }
     Some(found)
@@ -344,7 +376,8 @@ async fn take_over(
         }
         ContainerOwner::Ours(launch) => *launch,
     };
-    if shared.knows(launch.task) {
+    let (first, launch) = (launch.task, shared.holders.read(&id).unwrap_or(launch));
+    if shared.tasks().values().any(|task| task.first == first) {
         return None;
     }
     let options = None::<InspectContainerOptions>;
@@ -360,6 +393,14 @@ async fn take_over(
         Err(_) => (container.state == Some(ListedState::CREATED)).then_some(Observed::Created),
     };
     let (was_started, change) = match observed {
+        Some(Observed::Created | Observed::Ended(_)) if shared.is_still_halted(&launch) => {
+            (true, halting::halted(&id))
+        }
+        // Its successor gets what the container needs, and is halted too.
+        Some(Observed::Created | Observed::Ended(_)) if shared.ends.is_halted(launch.task) => {
+            shared.ends.record_stop(launch.task);
+            (true, gone(true))
+        }
         // The task can't start without its secrets and configs, which are not in the labels. Don't report a failure:
         // the slot gets another task.
         Some(Observed::Created) if launch.check_files().is_err() => {
@@ -385,6 +426,13 @@ async fn take_over(
         // The watcher will inspect it again.
         None => (true, watcher::unknown()),
     };
+    let kept = inspected
+        .as_ref()
+        .ok()
+        .filter(|_| launch.spec.keeps_containers());
+    let networks = kept
+        .map(|found| shared.networks.attached_to(found))
+        .unwrap_or_default();
     // Clients may come before the watcher has inspected the container again.
     let running = inspected
         .ok()
@@ -394,6 +442,8 @@ async fn take_over(
     }
     let found = FoundContainer {
         container: id,
+        first,
+        networks,
         was_started,
         address: running.as_ref().and_then(address),
     };

@@ -5,7 +5,6 @@
 
 use bollard::{Docker, query_parameters::RenameContainerOptions};
 use shoal_membership::NodeId;
-use shoal_scheduler::task::TaskId;
 
 use super::{client::EngineClient, labels, watcher::Watcher};
 
@@ -66,7 +65,7 @@ impl Watcher {
                 .chars()
                 .all(|one| one.is_ascii_alphanumeric() || "_.-".contains(one));
         let is_named = is_valid
-            && (self.free_name(&docker, &name).await == Some(self.task())
+            && (self.free_name(&docker, &name, container).await.as_deref() == Some(container)
                 || rename(&docker, container, &name).await);
         if !is_named {
             self.warnings.push(format!(
@@ -75,8 +74,8 @@ impl Watcher {
         }
     }
 
-    /// Takes a name from an ended task, or from the predecessor of this one. Returns the task that had it.
-    async fn free_name(&self, docker: &Docker, name: &str) -> Option<TaskId> {
+    /// Takes a name from an ended task, or from the predecessor of this one. Returns the container that had it.
+    async fn free_name(&self, docker: &Docker, name: &str, own: &str) -> Option<String> {
         let holder = docker.inspect_container(name, None).await.ok()?;
         let labels::ContainerOwner::Ours(other) = labels::read(
             &holder.config?.labels?,
@@ -87,9 +86,10 @@ impl Watcher {
         };
         let gives_way =
             other.service_name == self.launch.service_name || holder.state?.running != Some(true);
-        if other.task != self.task() && gives_way && holder.name?.trim_start_matches('/') == name {
-            rename(docker, &holder.id?, &other.task_name()).await;
+        let id = holder.id?;
+        if id != own && gives_way && holder.name?.trim_start_matches('/') == name {
+            rename(docker, &id, &other.task_name()).await;
         }
-        Some(other.task)
+        Some(id)
     }
 }

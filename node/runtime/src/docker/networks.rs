@@ -25,6 +25,7 @@ use shoal_net::directory::{LocalNetwork, LocalNetworks, Range, Range6};
 use shoal_scheduler::spec::NetworkSpec;
 use shoal_scheduler::task::{ServiceId, Slot};
 use shoal_scheduler::{
+    addressing::overlap,
     task::{NetworkId, TaskAddress, TaskId},
     view::NetworkView,
 };
@@ -157,6 +158,48 @@ impl Networks {
         {
             self.change(|known| drop(known.networks.remove(&id)));
         }
+    }
+
+    /// Removes the networks whose range the cluster has given to a new one. Returns false while containers are still on them.
+    /// With another range than on other machines, the new network would have the proxy in place of the tunnel for good.
+    pub(super) async fn free_range(
+        &self,
+        docker: &Docker,
+        owner: &str,
+        wanted: &NetworkView,
+    ) -> bool {
+        let in_the_way = || {
+            let known = self.known.borrow();
+            let subnet = wanted
+                .subnet
+                .filter(|_| !known.networks.contains_key(&wanted.id));
+            let old = known.networks.values().filter(|one| {
+                one.is_shared && subnet.is_some_and(|subnet| overlap(&subnet, &one.range.subnet))
+            });
+            Vec::from_iter(old.map(|one| one.id))
+        };
+        for id in in_the_way() {
+            self.free(docker, owner, id).await;
+        }
+        in_the_way().is_empty()
+    }
+
+    /// The networks to which a container is attached, even if it does not run.
+    pub(super) fn attached_to(&self, found: &ContainerInspectResponse) -> Vec<NetworkId> {
+        let there = found
+            .network_settings
+            .as_ref()
+            .and_then(|all| all.networks.as_ref());
+        let (known, lans) = (self.known.borrow().clone(), self.lans.borrow().clone());
+        let all = known.networks.values().chain(lans.values());
+        all.filter(|one| there.is_some_and(|there| there.contains_key(&one.name)))
+            .map(|one| one.id)
+            .collect()
+    }
+
+    /// Records the addresses with which a task's container is about to start.
+    pub(super) fn announce(&self, task: TaskId, addresses: BTreeMap<NetworkId, Ipv4Addr>) {
+        self.change(|known| set(&mut known.tasks, task, addresses));
     }
 
     /// Finds the network on this engine, or creates it.

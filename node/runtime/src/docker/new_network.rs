@@ -209,7 +209,8 @@ fn request(network: &LocalNetwork, owner: &str, wanted: &NetworkView) -> Network
 /// Address ranges that this machine or its engine already uses.
 async fn used(docker: &Docker) -> Result<Vec<Ipv4Net>, EngineError> {
     let mut used = subnets(docker, |_| true).await?;
-    used.extend(routed(|_| true));
+    // The tunnel keeps the route of a removed network for a moment.
+    used.extend(routed(|interface| !interface.starts_with(BRIDGE)));
     used.extend(single_addresses());
     Ok(used)
 }

@@ -1,6 +1,10 @@
 //! Gives Shoal's socket to containers that mount Docker's.
 
-use super::{config::Container, creating::NoContainer, watcher::Watcher, watchers::Shared};
+use shoal_scheduler::task::TaskId;
+
+use super::{
+    EngineClient, config::Container, creating::NoContainer, watcher::Watcher, watchers::Shared,
+};
 use crate::{Change, Launch};
 
 impl Watcher {
@@ -34,6 +38,25 @@ impl Watcher {
             of_engine.source = Some(path.display().to_string());
         }
         Ok(())
+    }
+}
+
+impl EngineClient {
+    /// The task in whose container a process of this machine runs, and whether its service is global.
+    #[must_use]
+    pub fn task_of_process(&self, pid: i32) -> Option<(TaskId, bool)> {
+        let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+        let tasks = self.0.as_ref()?.tasks();
+        let found = tasks.values().find(|task| {
+            task.container
+                .as_ref()
+                .is_some_and(|id| groups.contains(id))
+        })?;
+        let spec = &found.launch.spec;
+        Some((
+            found.launch.task,
+            spec.mode.is_global() && !spec.is_one_off(),
+        ))
     }
 }
 

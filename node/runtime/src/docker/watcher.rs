@@ -15,7 +15,7 @@ use bollard::{
 use shoal_host::wall_time::now;
 use shoal_scheduler::{
     spec::{Extras, RestartCondition},
-    task::TaskId,
+    task::{NetworkId, TaskId},
 };
 use tokio::{
     sync::{Notify, watch},
@@ -30,7 +30,7 @@ use super::{
     observed::{Observed, address, gone, observe},
     watchers::{Shared, Task, Watched},
 };
-use crate::{Assignment, Change, Live, wish::Wish};
+use crate::{Assignment, Change, Live, files::TaskFilesFolder, wish::Wish};
 
 /// Shortest and longest pause between attempts to reach an engine that does not answer.
 pub(super) const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -48,6 +48,10 @@ const RESTART_GAP: Duration = Duration::from_secs(1);
 pub(super) struct FoundContainer {
     pub(super) container: String,
     pub(super) was_started: bool,
+    /// The task in its labels.
+    pub(super) first: TaskId,
+    /// The networks that must stay, because the container may start again.
+    pub(super) networks: Vec<NetworkId>,
     pub(super) address: Option<IpAddr>,
 }
 
@@ -86,8 +90,24 @@ impl Shared {
             watched,
             container,
             address: found.as_ref().and_then(|found| found.address),
-            networks: Vec::new(),
+            networks: found
+                .as_ref()
+                .map(|found| found.networks.clone())
+                .unwrap_or_default(),
             was_signalled: false,
+            launch: Arc::new(launch.clone()),
+            first: found.as_ref().map_or(launch.task, |found| found.first),
+            has_ended: false,
+            is_stopped_by_hand: matches!(&told, Some(Change::Running(live)) if live.pid == 0)
+                && self.ends.is_halted(launch.task),
+            was_found_ended: told.as_ref().is_some_and(Change::is_final),
+            must_crash: false,
+            started_by_hand: None,
+            inherited_at: None,
+            passed_on: None,
+            trouble: None,
+            has_news: false,
+            has_own_image: false,
         };
         if task.container.is_some() {
             self.volumes.adopt(&launch);
@@ -137,36 +157,55 @@ impl Watcher {
             // The agent must get the list of adopted tasks before their changes: see `attend` in `monitor`.
             self.shared.engine.up().await;
         }
-        let container = match self.container(found).await {
-            Ok(container) => {
-                self.shared.volumes.started(self.task());
-                let end = self.follow(&container).await;
-                let end = self.shared.fences.end(self.task(), end).await;
-                self.shared.networks.set_addresses(self.task(), None);
-                self.shared.leave_networks(self.task());
-                self.tell(end);
-                Some(container)
-            }
-            Err(no) => {
-                // Remove the container if it was created. Use its id, because a container of another program may have
-                // the same name.
-                if let Some(made) = self.shared.container_of(self.task()) {
-                    self.remove_container(&made).await;
-                }
-                let end = self.shared.fences.end(self.task(), no.change()).await;
-                self.shared.leave_networks(self.task());
-                self.tell(end);
-                None
-            }
-        };
+        if let Some(end) = self
+            .told
+            .clone()
+            .filter(|told| told.is_final() && self.launch.spec.keeps_containers())
+        {
+            // A successor may run the container at any moment, so this watcher must not follow it.
+            self.shared.fences.end(self.task(), end).await;
+            self.shared
+                .change(self.task(), |task| task.has_ended = true);
+        } else {
+            let end = self.run_to_end(found).await;
+            let end = self.shared.fences.end(self.task(), end).await;
+            self.shared.networks.set_addresses(self.task(), None);
+            self.shared.leave_networks(self.task());
+            self.shared.change(self.task(), |task| {
+                (task.has_ended, task.started_by_hand) = (true, None)
+            });
+            self.tell(end);
+        }
+        if self.launch.spec.keeps_containers() {
+            self.shared.strays_changed.notify_one();
+        }
         self.shared.volumes.ended(self.task());
         // This fails only if the runtime is being dropped, and this watcher with it.
         let _ = self.wishes.wait_for(|wish| *wish == Wish::Remove).await;
-        if let Some(container) = container {
-            self.remove_container(&container).await;
-        }
+        self.remove_container().await;
         self.shared.forget(self.task());
         self.shared.events.send(self.task(), Change::Removed);
+    }
+
+    async fn run_to_end(&mut self, found: Option<FoundContainer>) -> Change {
+        match self.container(found).await {
+            Ok(container) => {
+                self.shared.volumes.started(self.task());
+                self.follow(container).await
+            }
+            Err(no) => {
+                // An inherited container keeps its files, unless it may be the reason why the task can't start.
+                let is_inherited = self
+                    .shared
+                    .change(self.task(), |task| task.inherited_at)
+                    .flatten()
+                    .is_some();
+                if !(is_inherited && no.is_interruption()) {
+                    self.remove_container().await;
+                }
+                no.change()
+            }
+        }
     }
 
     pub(super) fn memory_limit(&self) -> i64 {
@@ -185,16 +224,40 @@ impl Watcher {
     }
 
     /// Watches a container until it has ended.
-    async fn follow(&mut self, container: &str) -> Change {
+    async fn follow(&mut self, mut container: String) -> Change {
         let (mut was_asked_to_stop, mut was_unhealthy) = (false, false);
         let mut stopping: Option<AbortOnDropHandle<()>> = None;
         let mut last_seen = LastSeen::never(&self.shared);
+        let mut is_halted = self.shared.ends.is_halted(self.task());
         loop {
-            let Some((docker, found)) = self.inspect(container, &last_seen).await else {
-                let was_stopped = self.shared.ends.was_stopped(self.task());
-                return gone(was_asked_to_stop || was_stopped);
+            self.tell_trouble();
+            let inspected = self.inspect(&container, &last_seen).await;
+            let observed = inspected
+                .as_ref()
+                .map(|(_, found)| self.observe(found, was_unhealthy));
+            let Shared { engine, ends, .. } = &*self.shared;
+            if matches!(observed, Some(Observed::Live(_) | Observed::Unhealthy(_)))
+                || !self.is_stopped_by_hand()
+            {
+                if std::mem::take(&mut is_halted) {
+                    ends.set_halted(self.task(), false);
+                }
+            } else if is_halted && !self.is_wanted() {
+                ends.record_stop(self.task());
+                return gone(true);
+            // An engine that shuts down sends the same events as for `docker stop`.
+            } else if stopping.is_none()
+                && self.is_wanted()
+                && !ends.was_stopped(self.task())
+                && (is_halted || !last_seen.was_stopped_with(engine))
+            {
+                (is_halted, last_seen) = (true, LastSeen::never(&self.shared));
+                self.stay_halted(&mut container).await;
+                continue;
+            }
+            let Some(((docker, found), observed)) = inspected.zip(observed) else {
+                return gone(was_asked_to_stop || ends.was_stopped(self.task()));
             };
-            let observed = self.observe(&found, was_unhealthy);
             if matches!(observed, Observed::Ended(_))
                 && stopping.is_none()
                 && self.shared.set_signalled(self.task(), false)
@@ -239,7 +302,7 @@ impl Watcher {
             }
             let is_over = stopping.as_ref().is_none_or(AbortOnDropHandle::is_finished);
             if (wish > Wish::Run || was_unhealthy) && is_over {
-                stopping = Some(self.stop(docker, container));
+                stopping = Some(self.stop(docker, &container));
             }
             let is_stopping = stopping.is_some();
             let patience = self.launch.spec.container().stop_grace() + STOP_MARGIN;
@@ -365,16 +428,30 @@ impl Watcher {
         }))
     }
 
-    /// Removes a container with its anonymous volumes. Tries until the engine has done it.
-    async fn remove_container(&self, container: &str) {
-        let mut pause = RETRY_MIN;
-        loop {
-            let docker = self.shared.engine.up().await;
-            if remove(&docker, container).await {
-                return;
+    /// Removes the task's container with its anonymous volumes, unless a successor has it. Tries until the engine has done it.
+    async fn remove_container(&self) {
+        let shared = &self.shared;
+        let held = shared.change(self.task(), |task| {
+            task.passed_on
+                .is_none()
+                .then(|| (task.container.take(), task.first))
+        });
+        let Some((container, first)) = held.flatten() else {
+            return;
+        };
+        if let Some(container) = &container {
+            let mut pause = RETRY_MIN;
+            while !remove(&shared.engine.up().await, container).await {
+                sleep(pause).await;
+                pause = (pause * 2).min(RETRY_MAX);
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
+            shared.holders.forget(container);
+        }
+        if self.launch.spec.keeps_containers() {
+            TaskFilesFolder::of(&shared.owner).unlink(first);
+            if container.is_some() {
+                shared.remove_clones(&self.launch, first).await;
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use shoal_membership::NodeId;
@@ -19,13 +20,20 @@ use super::{
     local_images::EngineImages, networks::Networks, task_volumes::TaskVolumes,
     timeouts::EngineTimeouts,
 };
-use crate::{ApiSockets, Change, Events, fence::Fences, wish::Wish};
+use crate::{ApiSockets, Assignment, Change, Events, fence::Fences, wish::Wish};
 
 /// The channels to a task's watcher.
 pub(super) struct Watched {
     pub(super) wish: watch::Sender<Wish>,
     /// Tells the watcher to inspect its container, because something may have happened to it.
     pub(super) look: Arc<Notify>,
+}
+
+/// What is wrong with a task that goes on.
+pub(super) struct Trouble {
+    pub(super) words: String,
+    /// The container whose removal ends the trouble.
+    pub(super) cause: Option<String>,
 }
 
 /// A task that has a watcher.
@@ -36,6 +44,28 @@ pub(super) struct Task {
     pub(super) networks: Vec<NetworkId>,
     /// Whether somebody has had the engine send a signal to the container, as `docker restart` does.
     pub(super) was_signalled: bool,
+    pub(super) launch: Arc<Assignment>,
+    /// The task in the labels of its container.
+    pub(super) first: TaskId,
+    /// Whether the task and its fence have ended.
+    pub(super) has_ended: bool,
+    /// Whether its container had ended before this run of the agent found it.
+    pub(super) was_found_ended: bool,
+    /// Whether the container was told to stop through the engine's API, and has not started since.
+    pub(super) is_stopped_by_hand: bool,
+    /// Whether the agent itself kills the container, to have it restarted.
+    pub(super) must_crash: bool,
+    /// When another program has started the container between two tasks, since 1970.
+    pub(super) started_by_hand: Option<Duration>,
+    /// When the task has got its predecessor's container, since 1970.
+    pub(super) inherited_at: Option<Duration>,
+    /// The container that its successor has got, and when.
+    pub(super) passed_on: Option<(String, Duration)>,
+    pub(super) trouble: Option<Trouble>,
+    /// Whether `trouble` has changed since the last report.
+    pub(super) has_news: bool,
+    /// Whether its container is known to have the image of its spec.
+    pub(super) has_own_image: bool,
 }
 
 /// The state that all watchers share.
@@ -45,6 +75,9 @@ pub(super) struct Shared {
     /// The [place](crate::data_dir_place) of the data directory, if it has one.
     pub(super) place: Option<String>,
     pub(super) ends: Ends,
+    pub(super) holders: super::holders::Holders,
+    /// Notified when a container may run without a task.
+    pub(super) strays_changed: Notify,
     pub(super) fences: Fences,
     pub(super) sockets: ApiSockets,
     pub(super) is_expected: bool,
@@ -150,9 +183,18 @@ impl Shared {
 
     /// Whether a container belongs to a task that has a watcher.
     pub(super) fn has_container(&self, container: &str) -> bool {
-        let tasks = self.tasks();
-        let mut containers = tasks.values().filter_map(|task| task.container.as_deref());
-        containers.any(|known| known == container)
+        self.holder_of(container).is_some()
+    }
+
+    pub(super) fn holder_of(&self, container: &str) -> Option<TaskId> {
+        self.tasks()
+            .iter()
+            .find_map(|(id, task)| (task.container.as_deref() == Some(container)).then_some(*id))
+    }
+
+    /// Reads or changes a task. `None`: it has no watcher.
+    pub(super) fn change<T>(&self, task: TaskId, change: impl FnOnce(&mut Task) -> T) -> Option<T> {
+        self.tasks().get_mut(&task).map(change)
     }
 
     pub(super) fn set_container(&self, task: TaskId, container: &str) {
@@ -174,20 +216,10 @@ impl Shared {
         }
     }
 
-    /// Tells the watcher of this task to inspect its container. `None`: tells all watchers.
-    pub(super) fn look(&self, task: Option<TaskId>) {
-        let tasks = self.tasks();
-        match task {
-            Some(task) => {
-                if let Some(known) = tasks.get(&task) {
-                    known.watched.look.notify_one();
-                }
-            }
-            None => {
-                for known in tasks.values() {
-                    known.watched.look.notify_one();
-                }
-            }
+    /// Tells all watchers to inspect their containers.
+    pub(super) fn look(&self) {
+        for known in self.tasks().values() {
+            known.watched.look.notify_one();
         }
     }
 

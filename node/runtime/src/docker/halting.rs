@@ -1,0 +1,133 @@
+//! Lets other programs stop, start and replace the container of a Compose project, as backup tools and updaters do.
+//!
+//! Docker restarts no container that was stopped through its API. Here, the task is *halted* then: it goes on without a process,
+//! and keeps its fence and its secrets. So the engine can start the container again by itself. If a clone takes the container's
+//! place meanwhile, the task goes on with the clone.
+
+use bollard::models::{
+    ContainerStateStatusEnum as Status, ContainerSummaryStateEnum as ListedState,
+};
+use shoal_host::wall_time;
+use shoal_scheduler::task::TaskId;
+
+use super::{EngineClient, EngineRefusal, strays, watcher::Watcher, watchers::Shared};
+use crate::{Assignment, Change, Live};
+
+/// SIGINT, SIGQUIT, SIGKILL and SIGTERM. Programs take the other signals for commands, such as a reload.
+const STOP_SIGNALS: [&str; 4] = ["2", "3", "9", "15"];
+
+/// The state of a halted task. It has no process id.
+pub(super) fn halted(container: &str) -> Change {
+    Change::Running(Live {
+        container: container.to_owned(),
+        since: wall_time::now(),
+        ..Live::default()
+    })
+}
+
+impl Shared {
+    /// Notes an event of a task's container. An inspection does not tell why a container has ended.
+    pub(super) fn note_event(&self, task: TaskId, action: &str, signal: Option<&str>) {
+        self.change(task, |task| match action {
+            "start" => task.is_stopped_by_hand = false,
+            "kill" | "stop" => {
+                task.was_signalled |= action == "kill";
+                task.is_stopped_by_hand |= signal
+                    .is_none_or(|signal| STOP_SIGNALS.contains(&signal))
+                    && !task.must_crash
+                    && task.launch.spec.keeps_containers();
+            }
+            _ => {}
+        });
+    }
+
+    /// Whether a task that an earlier run of the agent has left halted still has all that its container needs.
+    pub(super) fn is_still_halted(&self, launch: &Assignment) -> bool {
+        self.ends.is_halted(launch.task)
+            && !self.ends.has_rebooted()
+            && !self.ends.was_stopped(launch.task)
+            && (launch.fence.is_none() || self.fences.lease_file(launch.task).exists())
+    }
+}
+
+impl EngineClient {
+    /// Kills the container of a task so that its restart policy applies.
+    ///
+    /// # Errors
+    /// If the engine is not available or refuses.
+    pub async fn crash(&self, container: &str) -> Result<(), EngineRefusal> {
+        if let Some(shared) = &self.0 {
+            for task in shared.tasks().values_mut() {
+                task.must_crash |= task
+                    .container
+                    .as_ref()
+                    .is_some_and(|id| id.starts_with(container));
+            }
+        }
+        self.kill(container).await
+    }
+}
+
+impl Watcher {
+    pub(super) fn is_stopped_by_hand(&self) -> bool {
+        self.shared
+            .change(self.task(), |task| task.is_stopped_by_hand)
+            == Some(true)
+    }
+
+    /// Keeps a slot halted after a reboot or a lost lease. A user's order to start it changes its template.
+    pub(super) fn inherit_halt(&self, last: &Assignment) {
+        if self.shared.ends.is_halted(last.task)
+            && (last.template, last.moves) == (self.launch.template, self.launch.moves)
+        {
+            self.shared.ends.set_halted(self.task(), true);
+            self.shared
+                .change(self.task(), |task| task.is_stopped_by_hand = true);
+        }
+    }
+
+    /// Reports the task as halted, and returns when that may have changed.
+    pub(super) async fn stay_halted(&mut self, container: &mut String) {
+        self.shared.ends.set_halted(self.task(), true);
+        if let Some(clone) = self.take_replacement(container).await {
+            *container = clone;
+            return;
+        }
+        let told = self.told.as_ref().and_then(Change::live);
+        if told.is_none_or(|live| live.pid != 0 || live.container != *container) {
+            tracing::info!(task = %self.task(), service = %self.launch.service_name, "a container was stopped through Docker's API: it stays stopped until it is started");
+            self.shared.set_address(self.task(), None);
+            self.tell(halted(container));
+        }
+        tokio::select! {
+            () = self.look.notified() => {}
+            Ok(()) = self.wishes.changed() => {}
+        }
+    }
+
+    /// Makes the clone that has the container's name the task's container, if there is one.
+    async fn take_replacement(&self, container: &str) -> Option<String> {
+        let (shared, docker) = (&self.shared, self.shared.engine.now()?);
+        let first = shared.change(self.task(), |task| task.first)?;
+        let mut all = strays::with_labels_of(shared, &docker, Some(first)).await?;
+        // The container may have started again a moment ago.
+        if all.iter().any(|one| {
+            one.id.as_deref() == Some(container) && one.state == Some(ListedState::RUNNING)
+        }) {
+            return None;
+        }
+        all.retain(|one| strays::has_name_of(one, &self.launch, first));
+        let clone = all.pop()?.id.filter(|id| id != container)?;
+        self.aim_fence(&clone).ok()?;
+        shared.replace_container(&self.launch, &clone);
+        // The clone's start may have been announced before it was known.
+        let found = docker.inspect_container(&clone, None).await.ok();
+        if found
+            .and_then(|found| found.state?.status)
+            .is_some_and(|status| status != Status::CREATED)
+        {
+            shared.note_event(self.task(), "start", None);
+        }
+        Some(clone)
+    }
+}
