@@ -11,7 +11,7 @@ use super::{
     logs, networks, people_routes, services, tasks, volumes,
 };
 use crate::{
-    apps::{projects, stopping},
+    apps::{projects, stopping, strays},
     backend::handle::AgentHandle,
     cluster::{
         held_back, info, init_join, nodes, partitions, ping, readiness, shoal, swarm,
@@ -46,11 +46,15 @@ pub(super) fn routes(
         .method_not_allowed_fallback(pruning::pass)
         .layer(middleware::from_fn_with_state(
             handle.clone(),
+            strays::guard,
+        ))
+        .layer(middleware::from_fn_with_state(
+            handle.clone(),
             anywhere::route,
         ))
         .layer(middleware::from_fn_with_state(
             handle.clone(),
-            stopping::by_name,
+            stopping::route,
         ))
         .layer(Extension(engine_proxy::Stop(stop)))
         .with_state(handle.clone());

@@ -2,4 +2,6 @@
 
 pub(crate) mod projects;
 pub(crate) mod stopping;
+pub(crate) mod strays;
 pub(crate) mod sweeping;
+mod updated_images;

@@ -1,7 +1,9 @@
-//! `docker stop NAME` and `docker start NAME`, for a name of Compose. They stop and start the service. Otherwise a new task
-//! would run while a script copies the data.
+//! `docker stop`, `start` and `restart` for the containers of a Compose project.
+//!
+//! While a task holds the container, its engine does the work, and the task follows. Without a task, a container has no lease
+//! and no secrets, so the request becomes an order for its service.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use axum::{
     extract::{Request, State},
@@ -9,11 +11,13 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use serde_json::Value;
 use shoal_api_types::apps::stopped;
 use shoal_scheduler::{
     order::Order,
-    task::ServiceId,
-    view::{ClusterView, ServiceView},
+    spec::ServiceSpec,
+    task::{ServiceId, Slot},
+    view::{ClusterView, ServiceView, TaskView},
 };
 
 use crate::{
@@ -21,13 +25,18 @@ use crate::{
         handle::AgentHandle,
         orders::{Concern, carry_out, is_seen_within},
     },
-    containers::{container_search::HERE, engine_proxy},
+    containers::{
+        container_search::{self, HERE},
+        engine_proxy,
+    },
     http::error::ApiError,
 };
 
 const TIME_MAX: Duration = Duration::from_secs(120);
+/// How long an answer waits until this node's view agrees with it.
+const NEWS_TIME_MAX: Duration = Duration::from_secs(3);
 
-pub(crate) async fn by_name(
+pub(crate) async fn route(
     State(handle): State<AgentHandle>,
     request: Request,
     next: Next,
@@ -37,45 +46,128 @@ pub(crate) async fn by_name(
     let may_order = request.method() == Method::POST
         && handle.person.is_none()
         && !request.headers().contains_key(HERE);
-    if may_order
-        && let ["", "containers", name, action @ ("stop" | "start")] =
-            path.split('/').collect::<Vec<_>>()[..]
-        && let Some(service) = service_of(&handle, name).await
-    {
-        // Only the engine knows another grace period or signal. Its node waits a second before it replaces the task.
-        if action == "stop" && request.uri().query().is_some_and(|query| !query.is_empty()) {
-            next.run(request).await;
+    let (
+        true,
+        &[
+            "",
+            "containers",
+            name,
+            action @ ("stop" | "start" | "restart"),
+        ],
+    ) = (may_order, &Vec::from_iter(path.split('/'))[..])
+    else {
+        return next.run(request).await;
+    };
+    let Some((service, slot)) = slot_of(&handle, name).await else {
+        return next.run(request).await;
+    };
+    let (view, stops) = (handle.view.borrow().clone(), action == "stop");
+    let holder = view.tasks.values().find(|task| {
+        (task.report.service, task.report.slot) == (service.id, slot) && holds_container(task)
+    });
+    // A node of an earlier version would replace a stopped container.
+    let can_halt = |node| {
+        view.nodes
+            .get(&node)
+            .is_some_and(|node| !node.facts.lacks_level(ServiceSpec::CONTAINERS_LEVEL))
+    };
+    if let Some(task) = holder.filter(|task| !stops || can_halt(task.node)) {
+        let (answer, key) = (next.run(request).await, task.key());
+        if answer.status().is_success() {
+            let agrees = |view: &Arc<ClusterView>| {
+                view.tasks
+                    .get(&key)
+                    .is_none_or(|task| task.report.is_halted() == stops)
+            };
+            is_seen_within(NEWS_TIME_MAX, &handle, agrees).await;
         }
-        return set(&handle, &service, action == "stop")
-            .await
-            .into_response();
+        return answer;
     }
-    next.run(request).await
+    if !is_single(&service.spec) {
+        return next.run(request).await;
+    }
+    // Only the engine knows another grace period or signal.
+    if stops && request.uri().query().is_some_and(|query| !query.is_empty()) {
+        next.run(request).await;
+    }
+    set(&handle, &service, stops).await.into_response()
 }
 
-/// The service whose only container has this name. Another container of this machine comes first.
-async fn service_of(handle: &AgentHandle, name: &str) -> Option<ServiceView> {
+/// Whether a task has a container that runs, or that its engine can start.
+pub(super) fn holds_container(task: &TaskView) -> bool {
+    let report = &task.report;
+    task.node_is_alive
+        && !report.container.is_empty()
+        && (report.is_halted() || !report.state.is_terminal())
+}
+
+/// Whether an order for the service concerns only one container.
+pub(super) fn is_single(spec: &ServiceSpec) -> bool {
+    spec.mode.replicated.is_some() && stopped::replicas(spec) == 1 && !spec.is_per_zone()
+}
+
+/// The slot of a project whose container has this name or id. Another container of this machine comes first.
+async fn slot_of(handle: &AgentHandle, name: &str) -> Option<(ServiceView, Slot)> {
     let view = handle.view.borrow().clone();
-    let named = view.services.values().filter(|ServiceView { spec, .. }| {
-        spec.container_name(Some(1)).as_deref() == Some(name)
-            && spec.mode.replicated.is_some()
-            && stopped::replicas(spec) == 1
-            && !spec.is_one_off()
-            && !spec.is_per_zone()
+    let named = view.services.values().filter(|one| {
+        one.spec.container_name(Some(1)).as_deref() == Some(name) && is_single(&one.spec)
     });
-    let [service] = Vec::from_iter(named)[..] else {
-        return None;
+    let of_tasks = container_search::of_tasks(&view, name)
+        .into_iter()
+        .map(|task| (task.report.service, task.report.slot));
+    let mut slots = BTreeSet::from_iter(named.map(|one| (one.id, Slot::Number(1))).chain(of_tasks));
+    let path = format!("/containers/{name}/json");
+    let here: Option<Value> = engine_proxy::ask(handle, Default::default(), &path).await;
+    if let Some(found) = here {
+        let id: ServiceId = found["Config"]["Labels"]["com.docker.swarm.service.id"]
+            .as_str()?
+            .parse()
+            .ok()?;
+        slots.retain(|(service, _)| *service == id);
+        // The report of an ended task may lack its container.
+        let own = view.services.get(&id)?.spec.container_name(Some(1));
+        slots.extend(
+            own.filter(|own| found["Name"] == format!("/{own}"))
+                .map(|_| (id, Slot::Number(1))),
+        );
+    }
+    let (id, slot) = slots.pop_first().filter(|_| slots.is_empty())?;
+    let service = view.services.get(&id)?;
+    (service.spec.keeps_containers() && !service.spec.is_per_zone())
+        .then(|| (service.clone(), slot))
+}
+
+/// Gives a service another spec.
+pub(super) async fn update(
+    handle: &AgentHandle,
+    service: &ServiceView,
+    change: impl FnOnce(&mut Value),
+) -> Result<(), ApiError> {
+    let mut spec = serde_json::from_str(&service.spec_json)?;
+    change(&mut spec);
+    let order = Order::UpdateService {
+        service: service.id,
+        version: service.version,
+        spec_json: Some(spec.to_string()),
     };
-    let here: Option<serde_json::Value> = engine_proxy::ask(
-        handle,
-        Default::default(),
-        &format!("/containers/{name}/json"),
-    )
-    .await;
-    here.is_none_or(|found| {
-        found["Config"]["Labels"]["com.docker.swarm.service.name"] == service.spec.name
+    carry_out(handle, Order::KeepConflicts(Box::new(order)), Concern(None))
+        .await
+        .map(drop)
+}
+
+/// Orders a service to stop or to start.
+pub(super) async fn order(
+    handle: &AgentHandle,
+    service: &ServiceView,
+    stops: bool,
+) -> Result<(), ApiError> {
+    update(handle, service, |spec| {
+        stopped::set(spec, stops);
+        if !stops {
+            stopped::restart(spec, &service.spec);
+        }
     })
-    .then(|| service.clone())
+    .await
 }
 
 fn runs(view: &ClusterView, service: ServiceId) -> bool {
@@ -93,23 +185,8 @@ async fn set(
     if stopped::is_stopped(&service.spec) == stops && runs(&before, service.id) != stops {
         return Ok(StatusCode::NOT_MODIFIED);
     }
-    let mut spec: serde_json::Value = serde_json::from_str(&service.spec_json)?;
-    stopped::set(&mut spec, stops);
-    if !stops {
-        spec["TaskTemplate"]["ForceUpdate"] = service
-            .spec
-            .task_template
-            .force_update
-            .saturating_add(1)
-            .into();
-    }
-    let order = Order::UpdateService {
-        service: service.id,
-        version: service.version,
-        spec_json: Some(spec.to_string()),
-    };
-    carry_out(handle, Order::KeepConflicts(Box::new(order)), Concern(None)).await?;
-    let is_done = |view: &std::sync::Arc<ClusterView>| match stops {
+    order(handle, service, stops).await?;
+    let is_done = |view: &Arc<ClusterView>| match stops {
         true => !runs(view, service.id),
         false => view.tasks.iter().any(|(key, task)| {
             task.report.service == service.id

@@ -8,18 +8,25 @@
 use std::{net::Ipv4Addr, time::Duration};
 
 use axum::{
-    extract::{Request, State},
-    http::Uri,
+    extract::State,
+    http::{HeaderMap, Uri},
     response::Response,
 };
 use serde_json::{Map, Value, json};
 use shoal_api_types::field_case::correct_only;
 use shoal_host::resolvers;
+use shoal_membership::NodeId;
 use shoal_net::directory::LocalNetwork;
-use shoal_scheduler::{task::ServiceId, view::NetworkView};
+use shoal_scheduler::view::NetworkView;
 use tokio::time::timeout;
 
-use super::{anywhere, container_search::HERE, engine_proxy, engine_proxy::Head, neighbours};
+use super::{
+    anywhere, clones,
+    container_search::{self, HERE},
+    engine_proxy,
+    engine_proxy::Head,
+    neighbours,
+};
 use crate::{
     backend::{handle::AgentHandle, lookup, lookup::Purpose},
     http::{body::RawText, error::ApiError, query::Id},
@@ -31,23 +38,21 @@ const OPEN_TIME_MAX: Duration = Duration::from_secs(3);
 /// `POST /containers/create`
 pub(crate) async fn create(
     State(handle): State<AgentHandle>,
-    headers: axum::http::HeaderMap,
+    headers: HeaderMap,
     head: Head,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
     // Invalid JSON: the engine refuses it with its own message.
     let mut wanted: Value = serde_json::from_str(&text).unwrap_or_default();
-    let (me, mut node) = (handle.view.borrow().this_node, None);
-    if !headers.contains_key(HERE) {
-        node = neighbours::resolve(&handle, &mut wanted).await?;
-    } else if let Some(image) = wanted["Image"].as_str() {
-        // The client would pull the image on its own machine.
-        handle
-            .engine
-            .fetch_image(ServiceId(0), image)
-            .await
-            .map_err(ApiError::Engine)?;
-    }
+    let me = handle.view.borrow().this_node;
+    let node = if headers.contains_key(HERE) {
+        clones::fetch_image(&handle, &mut wanted).await?;
+        Some(me)
+    } else if let Some(node) = clones::place(&handle, &mut wanted).await {
+        Some(node)
+    } else {
+        neighbours::resolve(&handle, &mut wanted).await?
+    };
     if let Some(node) = node.filter(|node| *node != me) {
         return anywhere::forward(&handle, node, head.with(wanted.to_string())).await;
     }
@@ -63,16 +68,22 @@ pub(crate) async fn create(
 pub(crate) async fn connect(
     State(handle): State<AgentHandle>,
     Id(id): Id,
+    headers: HeaderMap,
     head: Head,
     RawText(text): RawText,
 ) -> Result<Response, ApiError> {
+    if let Some(node) = other_node(&handle, &headers, &text).await? {
+        return anywhere::forward(&handle, node, head.with(text)).await;
+    }
     let Some(network) = shared(&handle, &id)? else {
         return engine_proxy::forward(&handle, head.with(text)).await;
     };
     let local = local(&handle, &network).await?;
     let text = match serde_json::from_str(&text) {
         Ok(mut wanted) => {
-            check_connection(&network.spec.name, &local, &mut wanted)?;
+            if !clones::has_fixed_address(&handle, &wanted).await {
+                check_connection(&network.spec.name, &local, &mut wanted)?;
+            }
             wanted.to_string()
         }
         // Invalid JSON: the engine refuses it with its own message.
@@ -87,14 +98,39 @@ pub(crate) async fn connect(
 pub(crate) async fn disconnect(
     State(handle): State<AgentHandle>,
     Id(id): Id,
-    mut request: Request,
+    headers: HeaderMap,
+    head: Head,
+    RawText(text): RawText,
 ) -> Result<Response, ApiError> {
+    if let Some(node) = other_node(&handle, &headers, &text).await? {
+        return anywhere::forward(&handle, node, head.with(text)).await;
+    }
+    let mut request = head.with(text);
     if let Some(network) = shared(&handle, &id)?
         && let Some(local) = &handle.engine.network(network.id)
     {
         *request.uri_mut() = path_to(local, "disconnect")?;
     }
     engine_proxy::forward(&handle, request).await
+}
+
+/// The node of the container that a request connects or disconnects, unless it is this node.
+async fn other_node(
+    handle: &AgentHandle,
+    headers: &HeaderMap,
+    text: &str,
+) -> Result<Option<NodeId>, ApiError> {
+    let wanted: Value = serde_json::from_str(text).unwrap_or_default();
+    let Some(container) = wanted["Container"]
+        .as_str()
+        .filter(|_| !headers.contains_key(HERE))
+    else {
+        return Ok(None);
+    };
+    let found = container_search::find(handle, container).await?;
+    Ok(found
+        .map(|(node, _)| node)
+        .filter(|node| *node != handle.view.borrow().this_node))
 }
 
 fn path_to(network: &LocalNetwork, action: &str) -> Result<Uri, ApiError> {
@@ -140,6 +176,7 @@ async fn use_local_networks(handle: &AgentHandle, wanted: &mut Value) -> Result<
     correct_only(host, &["Dns", "NetworkMode"]);
     let networking = wanted.get_mut("NetworkingConfig");
     correct_only(networking, &["EndpointsConfig"]);
+    let is_clone = clones::origin(handle, wanted).is_some();
     let mut dns_servers = Vec::new();
     if let Some(mode) = wanted.pointer_mut("/HostConfig/NetworkMode")
         && let Some(network) = mode
@@ -160,7 +197,10 @@ async fn use_local_networks(handle: &AgentHandle, wanted: &mut Value) -> Result<
                 continue;
             };
             let local = local(handle, &network).await?;
-            check_address(&network.spec.name, &local, &mut endpoint)?;
+            // A task may have a fixed address anywhere in the subnet.
+            if !is_clone {
+                check_address(&network.spec.name, &local, &mut endpoint)?;
+            }
             dns_servers.push(
                 (!local.bridge.is_empty()).then_some((local.is_internal, local.range.gateway)),
             );

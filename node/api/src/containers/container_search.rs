@@ -68,8 +68,10 @@ pub(crate) async fn find(
         here["Config"]["Labels"]["com.docker.swarm.task.id"].is_string()
             && here["Name"] == format!("/{wanted}")
     };
+    // The engine knows of a replaced container before the view does.
+    let is_here = found.iter().all(|(_, node)| *node == view.this_node);
     let here = here.filter(|here| {
-        !is_named_task(here) || found.is_empty() || found.iter().any(|(id, _)| id.is_empty())
+        is_here || !is_named_task(here) || found.iter().any(|(id, _)| id.is_empty())
     });
     match here.as_ref().and_then(|here| here["Id"].as_str()) {
         Some(id) if id == wanted || !id.starts_with(wanted) => return Ok(None),
@@ -113,7 +115,7 @@ pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskV
         (
             task.node_is_alive,
             !task.report.container.is_empty(),
-            !task.report.state.is_terminal(),
+            !task.report.state.is_terminal() || task.report.is_halted(),
             task.report.slot == Slot::Node(view.this_node),
             task.report.created_at,
         )
@@ -125,6 +127,19 @@ pub(crate) fn of_tasks<'a>(view: &'a ClusterView, wanted: &str) -> Vec<&'a TaskV
             .clone()
             .filter(|task| may_be_name && compose_name(view, task).as_deref() == Some(wanted)),
     );
+    // A program asks about its own container by its host name.
+    if of_compose.is_empty() && may_be_name {
+        of_compose.extend(tasks.clone().filter(|task| {
+            let service = view
+                .services
+                .get(&task.report.service)
+                .filter(|_| task.node == view.this_node);
+            service
+                .and_then(|one| one.spec.default_host_name(task.report.slot.number()))
+                .as_deref()
+                == Some(wanted)
+        }));
+    }
     if !of_compose.is_empty() {
         of_compose.sort_by_key(rank);
         return BTreeMap::from_iter(

@@ -13,7 +13,11 @@ use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use shoal_scheduler::view::ClusterView;
 
-use super::{container_search::compose_name, engine_proxy};
+use super::{
+    companions::{self, Companion},
+    container_search::compose_name,
+    engine_proxy,
+};
 use crate::{
     backend::handle::AgentHandle,
     http::{error::ApiError, query::Parameters},
@@ -161,6 +165,11 @@ pub(crate) async fn list(
     parameters: Parameters,
     mut request: Request,
 ) -> Result<Response, ApiError> {
+    let sees_all = request
+        .extensions()
+        .get::<Companion>()
+        .is_some_and(|one| one.sees_all);
+    let query = request.uri().query().unwrap_or_default().to_owned();
     let names = LocalNames::of(&handle);
     if let Some(uri) = names.with_local_filter(request.uri(), &parameters) {
         *request.uri_mut() = uri;
@@ -169,7 +178,14 @@ pub(crate) async fn list(
         *request.uri_mut() = uri;
     }
     let answer = engine_proxy::forward(&handle, request).await?;
-    Ok(translated(&names, answer).await)
+    let local = translated(&names, answer).await;
+    let limit = parameters
+        .non_empty("limit")
+        .and_then(|text| text.parse().ok());
+    match sees_all {
+        true => companions::complete(&handle, &query, limit, local).await,
+        false => Ok(local),
+    }
 }
 
 /// `GET /containers/{id}/json`

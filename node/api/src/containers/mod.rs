@@ -1,6 +1,8 @@
 //! Requests that an engine answers, on this machine or on another.
 
 pub(crate) mod anywhere;
+mod clones;
+pub(crate) mod companions;
 pub(crate) mod container_list;
 pub(crate) mod container_networks;
 pub(crate) mod container_search;

@@ -7,7 +7,7 @@ use shoal_api_types::restoring;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     task::{ServiceId, TaskState},
-    view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble},
+    view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble, harmless},
 };
 
 use super::{
@@ -112,6 +112,13 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
             unfinished_restore(service, now).map(|text| (Subject::Service(service.id), text)),
         );
     }
+    for (service, text) in view
+        .tasks
+        .values()
+        .filter_map(|task| trouble_of(view, task))
+    {
+        alarms.entry(Subject::Service(service)).or_insert(text);
+    }
     for (subject, text) in before {
         if matches!(subject, Subject::Service(id) if !has_recovered(view, *id, now)) {
             alarms
@@ -120,6 +127,21 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
         }
     }
     alarms
+}
+
+/// What is wrong with a task that goes on all the same.
+fn trouble_of(view: &ClusterView, task: &TaskView) -> Option<(ServiceId, String)> {
+    let report = &task.report;
+    let goes_on = task.node_is_alive && (report.is_halted() || !report.state.is_terminal());
+    let service = view
+        .services
+        .get(&report.service)
+        .filter(|_| goes_on && !report.error.is_empty())?;
+    let (name, node) = (&service.spec.name, failures::node_name(view, task.node));
+    Some((
+        service.id,
+        harmless(&format!("{name} on {node}: {:.400}", report.error)),
+    ))
 }
 
 fn unfinished_restore(service: &ServiceView, now: Duration) -> Option<String> {

@@ -4,19 +4,20 @@
 //! none that give more rights: no join tokens, and no files of containers.
 
 use axum::{
-    Router,
-    extract::Request,
+    Extension, Router,
+    extract::{Request, State},
     http::{Method, Uri},
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
 use shoal_runtime::ApiSockets;
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 
 use super::{entrances::router, serve::Connections, versioned_path};
 use crate::{
     backend::handle::AgentHandle,
+    containers::companions::Companion,
     http::{error::ApiError, query::ReadOnly},
 };
 
@@ -38,8 +39,14 @@ pub async fn serve_containers(
             let routes = match is_read_only {
                 true => Router::new()
                     .fallback_service(routes)
-                    .layer(middleware::from_fn(only_read)),
+                    .layer(middleware::from_fn_with_state(handle.clone(), only_read)),
                 false => routes,
+            };
+            let engine = handle.engine.clone();
+            let routes = move |client: &UnixStream| {
+                Router::new()
+                    .fallback_service(routes.clone())
+                    .layer(Extension(Companion::of(&engine, client)))
             };
             match listener.try_clone().and_then(UnixListener::from_std) {
                 Ok(listener) => drop(tokio::spawn(Connections::serve_all(
@@ -58,7 +65,12 @@ pub async fn serve_containers(
     }
 }
 
-async fn only_read(mut request: Request, next: Next) -> Response {
+async fn only_read(
+    State(handle): State<AgentHandle>,
+    Extension(companion): Extension<Companion>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let path = request.uri().path();
     if passes_arguments_to_ps(request.uri()) {
         let words =
@@ -73,6 +85,17 @@ async fn only_read(mut request: Request, next: Next) -> Response {
             "this container has Docker's socket read-only, which does not allow {} {path}: mount the socket without :ro",
             request.method()
         );
+        // Many programs probe for paths that they can do without.
+        if let Some(task) = companion
+            .task
+            .filter(|_| !request.method().is_safe() || path.contains("/containers/"))
+        {
+            let trouble = format!(
+                "its request {:.10} {path:.120} was refused, because it has Docker's socket read-only. To allow that, remove :ro from the mount",
+                request.method().as_str()
+            );
+            handle.engine.report_trouble(task, trouble, None);
+        }
         // Otherwise the client may see a broken pipe instead of the answer.
         let _ = axum::body::to_bytes(request.into_body(), 1 << 20).await;
         return ApiError::Forbidden(words).into_response();

@@ -101,6 +101,10 @@ impl Server {
             stop.clone()
                 .run_until_cancelled_owned(crate::apps::sweeping::run(handle.clone())),
         );
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(crate::apps::strays::run(handle.clone())),
+        );
         let connections = Connections {
             stays: self.stays.clone(),
             silent: self.silent.clone(),
@@ -164,18 +168,21 @@ impl Connections {
     /// Serves the clients of another socket than the agent's own, until `stop` is cancelled.
     pub(crate) async fn serve_all(
         listener: UnixListener,
-        router: Router,
+        router: impl Fn(&UnixStream) -> Router,
         limit: usize,
         stop: CancellationToken,
     ) {
-        let connections = Self {
+        let mut connections = Self {
             permits: Arc::new(Semaphore::new(limit)),
-            ..Self::new(router, stop.clone())
+            ..Self::new(Router::new(), stop.clone())
         };
         while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
             match accepted {
                 Err(error) => pause(&error).await,
-                Ok((stream, _)) => connections.add(stream).await,
+                Ok((stream, _)) => {
+                    connections.router = router(&stream);
+                    connections.add(stream).await;
+                }
             }
         }
         connections.end().await;

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Router,
+    Extension, Router,
     extract::State,
     http::{HeaderValue, Uri, header},
     response::Response,
@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     backend::{handle::AgentHandle, history::Event},
-    containers::engine_proxy,
+    containers::{companions::Companion, engine_proxy},
     http::{
         date::parse_unix,
         error::ApiError,
@@ -71,8 +71,8 @@ const NEVER: Duration = Duration::from_secs(365 * 86_400);
 pub(crate) fn routes(stop: CancellationToken) -> Router<AgentHandle> {
     Router::new().route(
         "/events",
-        get(|state, client_version, uri, parameters| {
-            events(state, client_version, uri, parameters, stop)
+        get(|state, client_version, uri, parameters, companion| {
+            events(state, client_version, uri, parameters, companion, stop)
         }),
     )
 }
@@ -82,12 +82,14 @@ async fn events(
     ClientVersion(client_version): ClientVersion,
     uri: Uri,
     parameters: Parameters,
+    companion: Option<Extension<Companion>>,
     stop: CancellationToken,
 ) -> Result<Response, ApiError> {
     let asked = Asked {
         filters: Filters::read(&parameters, &FILTERS)?,
         since: moment(&parameters, "since")?,
         until: moment(&parameters, "until")?,
+        sees_all: companion.is_some_and(|one| one.sees_all),
         grant: handle.person.as_ref().map(|person| person.grant.clone()),
     };
     let mut response = streams::answer(WAITING, stop, |frames| async move {
@@ -126,7 +128,20 @@ async fn send_all(
     }
     if asked.until.is_none_or(|until| until > asked_at) {
         let of_engine = send_engine_events(handle, client_version, &query, frames);
-        tokio::join!(send_new(coming, asked, frames), of_engine);
+        let of_others = async {
+            if asked.sees_all {
+                let left = asked
+                    .until
+                    .map_or(NEVER, |until| until.saturating_sub(asked_at));
+                // The time limit is the usual end.
+                let _ = timeout(
+                    left,
+                    super::remote_containers::send(handle, &asked.filters, frames),
+                )
+                .await;
+            }
+        };
+        tokio::join!(send_new(coming, asked, frames), of_engine, of_others);
     }
 }
 
@@ -257,6 +272,8 @@ struct Asked {
     filters: Filters,
     since: Option<Duration>,
     until: Option<Duration>,
+    /// Whether the client gets events of the Compose containers of other machines.
+    sees_all: bool,
     /// The grant of the client, if it is a person.
     grant: Option<Arc<Grant>>,
 }

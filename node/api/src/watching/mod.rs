@@ -9,5 +9,6 @@ pub(crate) mod overview_object;
 
 pub(crate) mod notifications;
 pub(crate) mod recipients;
+mod remote_containers;
 pub(crate) mod sites;
 pub(crate) mod status;

@@ -3,6 +3,7 @@
 mod alerts;
 mod backups;
 mod cases;
+mod companions;
 mod copies;
 mod data;
 mod differential;
