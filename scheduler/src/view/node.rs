@@ -115,7 +115,8 @@ pub struct NodeFacts {
     pub has_copies: bool,
     /// Which later features the node's program knows. 1: devices, start order, schedules, and images from other nodes.
     /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers. 4: last copies, and the settings
-    /// `together` and `pause_share` of volumes. 5: the grace of [leases of data](crate::lease::DataLease).
+    /// `together` and `pause_share` of volumes. 5: the grace of [leases of data](crate::lease::DataLease), containers that stay
+    /// stopped, and the namespaces of other stacks.
     #[serde(skip_serializing_if = "is_zero")]
     pub feature_level: u32,
     /// The paths of the devices that services ask for, each with whether the machine has it.

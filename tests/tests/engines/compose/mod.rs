@@ -4,6 +4,7 @@ mod alerts;
 mod backups;
 mod breaks;
 mod cases;
+mod companions;
 mod copies;
 mod data;
 mod differential;
