@@ -199,7 +199,7 @@ fn follow(
             }
             (_, Some(mut task)) => task.hold().map(|_| Some(task)),
             (Ok(Event::Deadline), None) if !folder.freezes() => return Some(Reason::LeaseEnds),
-            (Ok(Event::Deadline), None) => Frozen::new(folder, sighted).map(Some),
+            (Ok(Event::Deadline), None) => Frozen::new(folder, sighted, deadline.until()).map(Some),
             (_, None) => Ok(None),
         };
         match next {
