@@ -34,7 +34,13 @@ pub(crate) struct Event {
 pub(crate) struct Course {
     pub(crate) network_returned: Option<Instant>,
     pub(crate) forecast: Option<String>,
+    /// Whether the event ends a fault, so that apps that were down may return.
+    pub(crate) is_repair: bool,
+    /// How much of the patience with the apps is used up.
+    pub(crate) waited: Duration,
+    /// For Shoal's row.
     pub(crate) remarks: Vec<String>,
+    pub(crate) remark_for_both: Option<&'static str>,
 }
 
 const fn event(key: &'static str, name: &'static str, happen: fn(&mut Home, &mut Course)) -> Event {
@@ -46,7 +52,7 @@ const fn event(key: &'static str, name: &'static str, happen: fn(&mut Home, &mut
     }
 }
 
-/// The second disk goes last, because it does not come back.
+/// The power cut comes last, because it may leave the data on other machines.
 pub(crate) const EVENTS: [Event; 12] = [
     event("quiet", "quiet time", |home, _| {
         home.record(costs::measure(&home.lab, home.form.quiet))
@@ -71,10 +77,10 @@ pub(crate) const EVENTS: [Event; 12] = [
     event("disk", "an app eats the disk", |home, course| {
         eat(home, course, "disk")
     }),
+    event("second-disk", "boot without the second disk", lose_disk),
     event("reboots", "reboots in turn", reboot_in_turn),
     event("power", "power cut of the first machine", cut_power),
     event("power", "that machine returns", restore_power),
-    event("second-disk", "boot without the second disk", lose_disk),
 ];
 
 fn break_network<const SECONDS: u64>(home: &mut Home, course: &mut Course) {
@@ -112,6 +118,13 @@ fn eat(home: &Home, course: &mut Course, resource: &str) {
 }
 
 fn reboot_in_turn(home: &mut Home, course: &mut Course) {
+    if !home.has_second_disk {
+        for machine in FIRST {
+            home.lab.run(&["attach", &machine.to_string()]).ok();
+        }
+        (home.has_second_disk, course.is_repair) = (true, true);
+        course.remark_for_both = Some("the second disk returns");
+    }
     for machines in [&FIRST[..], &[2], &[3]] {
         reboot(&home.lab, machines);
         wait_for_cluster(home, course);
@@ -129,7 +142,8 @@ fn cut_power(home: &mut Home, course: &mut Course) {
 fn restore_power(home: &mut Home, course: &mut Course) {
     let lab = &home.lab;
     with_each(&FIRST, |machine| lab.act(Act::Boot, machine));
-    home.has_power = true;
+    (home.has_power, course.is_repair) = (true, true);
+    let booted = Instant::now();
     wait_for_cluster(home, course);
     if !until(home.form.patience, || {
         cluster::is_data_on_first_machine(lab)
@@ -138,6 +152,7 @@ fn restore_power(home: &mut Home, course: &mut Course) {
             .remarks
             .push("some data is not back on the first machine".to_owned());
     }
+    course.waited = booted.elapsed();
 }
 
 fn lose_disk(home: &mut Home, course: &mut Course) {
@@ -147,6 +162,7 @@ fn lose_disk(home: &mut Home, course: &mut Course) {
         home.lab.shell(machine, script).ok();
         home.lab.run(&["detach", &machine.to_string()]).ok();
     }
+    home.has_second_disk = false;
     reboot(&home.lab, &FIRST);
     wait_for_cluster(home, course);
 }

@@ -35,6 +35,7 @@ pub(crate) struct Home {
     pub(crate) lab: Lab,
     /// Whether the first machines have power.
     pub(crate) has_power: bool,
+    pub(crate) has_second_disk: bool,
     pub(crate) messages: Receiver<String>,
     pub(crate) kills: Receiver<(usize, String)>,
     /// Paragraphs that follow the table.
@@ -70,6 +71,7 @@ impl Home {
                 Side::start("Compose", &[CONTROL], control, form),
             ],
             has_power: true,
+            has_second_disk: true,
             messages,
             kills: kills::watch(MACHINES.map(|machine| group_of(&lab, machine)).into()),
             findings: Vec::new(),

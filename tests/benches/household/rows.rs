@@ -21,21 +21,23 @@ pub(crate) const HEAD: &str = "| event | with | outage, first app | outage, last
 pub(crate) fn measure(home: &mut Home, event: &Event) -> String {
     let alarms = cluster::alarms(&home.lab);
     let before = home.sides.each_ref().map(|side| containers(home, side));
-    // Only the return of the power gives a reason to wait for an app that is down already.
-    let given_up = home.sides.each_ref().map(|side| {
-        if home.has_power {
-            side.down()
-        } else {
-            Vec::new()
-        }
-    });
+    let down_before = home.sides.each_ref().map(Side::down);
     let (began, mut course) = (Instant::now(), Course::default());
     if catch_unwind(AssertUnwindSafe(|| (event.happen)(home, &mut course))).is_err() {
         course
             .remarks
             .push("**the lab could not finish this event**".to_owned());
     }
-    wait_for_apps(home, &given_up);
+    let given_up: [Vec<&str>; 2] = if course.is_repair {
+        Default::default()
+    } else {
+        down_before
+    };
+    wait_for_apps(
+        home,
+        &given_up,
+        home.form.patience.saturating_sub(course.waited),
+    );
     let (span, down) = (began..Instant::now(), home.sides.each_ref().map(Side::down));
     let kills = Vec::from_iter(home.kills.try_iter());
     let status = Vec::from_iter([alarms].into_iter().chain(course.forecast)).join("; ");
@@ -56,6 +58,7 @@ pub(crate) fn measure(home: &mut Home, event: &Event) -> String {
         let restarts = containers(home, side)
             .zip(before[index].as_ref())
             .map(|(now, before)| now.restarts_since(before));
+        remarks.extend(course.remark_for_both.map(str::to_owned));
         remarks.extend(match down.len() {
             0 => None,
             count if count == side.clients.len() => Some("no app is back".to_owned()),
@@ -96,7 +99,7 @@ fn containers(home: &Home, side: &Side) -> Option<Containers> {
 }
 
 /// Waits until each app has answered for some time without an outage, and all answer now.
-fn wait_for_apps(home: &Home, given_up: &[Vec<&str>; 2]) {
+fn wait_for_apps(home: &Home, given_up: &[Vec<&str>; 2], patience: Duration) {
     let sides = home
         .sides
         .iter()
@@ -109,7 +112,7 @@ fn wait_for_apps(home: &Home, given_up: &[Vec<&str>; 2]) {
     }));
     let mut unsteady = expected.clone();
     thread::sleep(home.form.steady);
-    until(home.form.patience, || {
+    until(patience, || {
         let now = Instant::now();
         unsteady.retain(|one| {
             !one.ledger
