@@ -5,6 +5,8 @@ use super::*;
 fn add(world: &mut World, name: &str, volume: &str, depends_on: &str) {
     let mut spec = spec(name, &[("together", "true"), ("pause_share", "1%")]);
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!(volume);
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"]["Labels"]["com.docker.stack.namespace"] =
+        json!("shop");
     spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.feature==compose"]);
     spec["TaskTemplate"]["ContainerSpec"]["Image"] = json!(name);
     spec["Labels"] = json!({
@@ -157,4 +159,33 @@ fn a_round_that_ends_late_is_not_repeated_while_its_records_are_being_stored() {
     write(&mut world, 0, "data");
     pass(&mut world, SECOND * 120);
     assert_eq!(count(&world), before.map(|count| count + 1));
+}
+
+#[test]
+fn a_database_stops_after_its_app_in_a_move_and_in_a_drain() {
+    use crate::volume_moves::{move_to, set_availability};
+    for seed in 0..6 {
+        let mut world = shop(seed);
+        world.runtime.stop = SECOND * 3..=SECOND * 4;
+        let order = match seed % 2 {
+            0 => move_to(&mut world, 1, Some(2)),
+            _ => set_availability(&mut world, 1, 0, shoal_scheduler::spec::Availability::Drain),
+        };
+        ordered(&mut world, 1, order);
+        let has_moved = world.run_until(SECOND * 120, |world| {
+            let old = || {
+                world.machines[0]
+                    .tasks
+                    .values()
+                    .filter(|task| task.is_running)
+            };
+            let serves = old().any(|task| task.spec.name == DB && !task.is_over);
+            assert!(
+                serves || old().all(|task| task.spec.name == DB),
+                "seed {seed}"
+            );
+            old().count() == 0 && world.runs_exactly("web", 1)
+        });
+        assert!(has_moved, "seed {seed}");
+    }
 }
