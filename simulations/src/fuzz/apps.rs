@@ -128,6 +128,9 @@ impl Run<'_> {
                 let mut spec = spec(&format!("{volume}_{name}"), is_per_zone);
                 spec["Labels"]["com.docker.stack.namespace"] = json!(volume);
                 spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = json!([{"Type": "volume", "Source": format!("{volume}_{source}"), "Target": "/data", "VolumeOptions": {"Labels": labels}}]);
+                if self.has(Feature::Dependencies) && name == "helper" {
+                    spec["Labels"]["shoal.depends_on"] = json!("main:optional");
+                }
                 all.push(spec);
             }
         }

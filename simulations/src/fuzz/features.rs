@@ -45,6 +45,8 @@ pub enum Feature {
     Mirror,
     /// The mirrored app has two services, each with a volume of its own.
     TwoVolumes,
+    /// The second service of an app depends on the first, so they start and stop in order.
+    Dependencies,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -91,6 +93,7 @@ impl Feature {
         all.extend(
             (all.contains(&Self::Mirror) && rng.random_bool(0.5)).then_some(Self::TwoVolumes),
         );
+        all.extend(rng.random_bool(0.3).then_some(Self::Dependencies));
         all
     }
 }

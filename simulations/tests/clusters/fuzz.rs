@@ -60,7 +60,7 @@ fn passes(seed: u64) {
 fn without_mirror(case: &Case) -> Vec<Feature> {
     Feature::drawn(case)
         .into_iter()
-        .filter(|one| ![Feature::Mirror, Feature::TwoVolumes].contains(one))
+        .filter(|one| ![Feature::Mirror, Feature::TwoVolumes, Feature::Dependencies].contains(one))
         .collect()
 }
 
@@ -73,8 +73,17 @@ fn passes_without_mirror(case: &Case) {
 
 fn passes_with_one_volume(seed: u64) {
     let mut features = Feature::drawn(&Case::of(seed));
-    features.retain(|one| *one != Feature::TwoVolumes);
+    features.retain(|one| ![Feature::TwoVolumes, Feature::Dependencies].contains(one));
     passes_with(seed, &features);
+}
+
+fn passes_without_dependencies(seed: u64) {
+    let mut features = Feature::drawn(&Case::of(seed));
+    features.retain(|one| *one != Feature::Dependencies);
+    assert_eq!(
+        fuzz::explore(&Case::of(seed), &features).report.violation,
+        None
+    );
 }
 
 fn passes_with(seed: u64, features: &[Feature]) {
@@ -150,7 +159,7 @@ fn a_seed_gives_the_same_run_on_any_thread() {
 /// If you change what a run does, update this number.
 #[test]
 fn the_trace_of_a_seed_is_known() {
-    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "5d95047120fcffc0");
+    assert_eq!(format!("{:016x}", fuzz::run(3).trace), "098cd5c4e42de6f5");
 }
 
 /// A full disk makes the only manager forget that the new voters vote alone, and only a demoted voter knows it.
@@ -377,23 +386,23 @@ fn a_replica_reminds_the_voters_of_its_later_record() {
 /// The volume has left the mirror, and is then restored on a node whose stale replica still lists it.
 #[test]
 fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
-    assert_eq!(fuzz::run(205_047).violation, None);
+    passes_without_dependencies(205_047);
 }
 
 /// The only current replica is lost.
 #[test]
 fn stale_replicas_wait_quietly() {
-    assert_eq!(fuzz::run(204_947).violation, None);
+    passes_without_dependencies(204_947);
 }
 
 /// It is demoted while it stores a record.
 #[test]
 fn a_demoted_primary_stops_asking_the_voters() {
-    assert_eq!(fuzz::run(208_058).violation, None);
+    passes_without_dependencies(208_058);
 }
 
 /// The only voter boots from an old image of its disk, and runs the app until a later replica returns.
 #[test]
 fn a_replica_of_a_forgotten_term_is_set_aside() {
-    assert_eq!(fuzz::run(207_808).violation, None);
+    passes_without_dependencies(207_808);
 }
