@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(PlantedBug, u64); 23] = [
+const SEEDS: [(PlantedBug, u64); 24] = [
     (PlantedBug::IncarnationNotPersisted, 0),
     (PlantedBug::DotsReused, 2),
     (PlantedBug::TombstoneDroppedEarly, 16),
@@ -34,6 +34,7 @@ const SEEDS: [(PlantedBug, u64); 23] = [
     (PlantedBug::SpareVotesAlone, 9),
     (PlantedBug::WaitingTaskUnnoticed, 0),
     (PlantedBug::StaleReplicaTakesOver, 6),
+    (PlantedBug::ThawsTooEarly, 0),
 ];
 /// The number of seeds that are tried for each bug.
 const TRIED: u64 = 10;
@@ -52,10 +53,12 @@ fn every_known_bug_is_found_by_its_rule() {
         let lies: Lies = lies.parse().unwrap();
         // Some machines behind NATs never hear each other. This bug shows there, even if nothing else happens.
         // The drills before the first act find some other bugs.
-        let drawn = Feature::drawn(&Case::of(first));
+        let mut drawn = Feature::drawn(&Case::of(first));
+        drawn.retain(|one| *one != Feature::Breaks);
         let (acts, features) = match known.bug {
             PlantedBug::StaleReplicaTakesOver => ("whole", &drawn[..]),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
+            PlantedBug::ThawsTooEarly => ("", &[Feature::Copies, Feature::Breaks][..]),
             PlantedBug::WaitCountsAlone => (
                 "",
                 &[Feature::Drills, Feature::Copies, Feature::Outages][..],

@@ -40,8 +40,32 @@ impl Run<'_> {
         if self.has(Feature::Drills) {
             self.drill(&mut rng)?;
         }
+        if self.has(Feature::Breaks) {
+            self.cut_home_off(&mut rng)?;
+        }
         (self.world.runtime, self.world.audit.drill) = (runtime, None);
         Ok(())
+    }
+
+    /// Takes the network from a machine with data: for less than its lease lasts, or until after the restore.
+    fn cut_home_off(&mut self, rng: &mut ChaCha8Rng) -> Result<(), Violation> {
+        let world = &mut self.world;
+        let is_home = |one: &usize| {
+            world.machines[*one]
+                .tasks
+                .values()
+                .any(|task| task.is_running && task.spec.freezes_without_lease())
+        };
+        let Some(home) = world.running().into_iter().find(is_home) else {
+            return Ok(());
+        };
+        tracing::info!(machine = home + 1, "drill: break");
+        *self.drills.entry("break").or_default() += 1;
+        world.audit.drill = None;
+        outages::isolate(world, &[home]);
+        self.pass(Duration::from_secs(rng.random_range(5..80)))?;
+        self.world.links.mend();
+        self.pass(LASTS)
     }
 
     fn drill(&mut self, rng: &mut ChaCha8Rng) -> Result<(), Violation> {

@@ -47,6 +47,8 @@ pub enum Feature {
     TwoVolumes,
     /// The second service of an app depends on the first, so they start and stop in order.
     Dependencies,
+    /// A machine with data loses its network for a while, before the random faults begin.
+    Breaks,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -94,6 +96,7 @@ impl Feature {
             (all.contains(&Self::Mirror) && rng.random_bool(0.5)).then_some(Self::TwoVolumes),
         );
         all.extend(rng.random_bool(0.3).then_some(Self::Dependencies));
+        all.extend((all.contains(&Self::Copies) && rng.random_bool(0.3)).then_some(Self::Breaks));
         all
     }
 }

@@ -60,7 +60,15 @@ fn passes(seed: u64) {
 fn without_mirror(case: &Case) -> Vec<Feature> {
     Feature::drawn(case)
         .into_iter()
-        .filter(|one| ![Feature::Mirror, Feature::TwoVolumes, Feature::Dependencies].contains(one))
+        .filter(|one| {
+            ![
+                Feature::Mirror,
+                Feature::TwoVolumes,
+                Feature::Dependencies,
+                Feature::Breaks,
+            ]
+            .contains(one)
+        })
         .collect()
 }
 
@@ -73,13 +81,14 @@ fn passes_without_mirror(case: &Case) {
 
 fn passes_with_one_volume(seed: u64) {
     let mut features = Feature::drawn(&Case::of(seed));
-    features.retain(|one| ![Feature::TwoVolumes, Feature::Dependencies].contains(one));
+    features
+        .retain(|one| ![Feature::TwoVolumes, Feature::Dependencies, Feature::Breaks].contains(one));
     passes_with(seed, &features);
 }
 
-fn passes_without_dependencies(seed: u64) {
+fn passes_with_two_volumes(seed: u64) {
     let mut features = Feature::drawn(&Case::of(seed));
-    features.retain(|one| *one != Feature::Dependencies);
+    features.retain(|one| ![Feature::Dependencies, Feature::Breaks].contains(one));
     assert_eq!(
         fuzz::explore(&Case::of(seed), &features).report.violation,
         None
@@ -386,23 +395,23 @@ fn a_replica_reminds_the_voters_of_its_later_record() {
 /// The volume has left the mirror, and is then restored on a node whose stale replica still lists it.
 #[test]
 fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
-    passes_without_dependencies(205_047);
+    passes_with_two_volumes(205_047);
 }
 
 /// The only current replica is lost.
 #[test]
 fn stale_replicas_wait_quietly() {
-    passes_without_dependencies(204_947);
+    passes_with_two_volumes(204_947);
 }
 
 /// It is demoted while it stores a record.
 #[test]
 fn a_demoted_primary_stops_asking_the_voters() {
-    passes_without_dependencies(208_058);
+    passes_with_two_volumes(208_058);
 }
 
 /// The only voter boots from an old image of its disk, and runs the app until a later replica returns.
 #[test]
 fn a_replica_of_a_forgotten_term_is_set_aside() {
-    passes_without_dependencies(207_808);
+    passes_with_two_volumes(207_808);
 }
