@@ -37,7 +37,7 @@ pub(crate) struct Usage {
 #[derive(Default)]
 pub(crate) struct Examiner {
     probes: WriteProbes,
-    /// For each volume: its folder and the disks in that, as they last matched.
+    /// For each volume: its folder and the disks in that, as they last matched. Empty after a fault.
     held: BTreeMap<String, Vec<(PathBuf, File)>>,
 }
 
@@ -66,7 +66,7 @@ impl Examiner {
 
     pub(crate) fn volume(&mut self, volume: &LocalVolume, usage: Usage) -> Option<DiskFault> {
         let (name, path) = (&volume.name, volume.contents());
-        let before = self.held.remove(name).unwrap_or_default();
+        let before = self.held.insert(name.clone(), Vec::new());
         let sickness = |words, is_readable| {
             Some(DiskFault {
                 volume: Some(name.clone()),
@@ -79,11 +79,14 @@ impl Examiner {
         }
         if let Some(mismatch) = volume.mismatch().filter(|_| usage.is_protected) {
             // A running task keeps a folder that was renamed or detached. Only its copies fail.
-            if usage.is_running
-                && !before.is_empty()
-                && before.iter().all(|(_, folder)| is_intact(folder))
-            {
-                self.held.insert(name.clone(), before);
+            let is_kept = before.as_ref().is_none_or(|all| {
+                !all.is_empty() && all.iter().all(|(_, folder)| is_intact(folder))
+            });
+            if usage.is_running && is_kept {
+                match before {
+                    Some(all) => self.held.insert(name.clone(), all),
+                    None => self.held.remove(name),
+                };
                 return None;
             }
             // Files that a person has put there may be the newest data, which no copy may replace.
