@@ -93,7 +93,7 @@ volumes: {named: }");
         "done",
     );
 
-    app.sh("mkdir /srv/away; mount --bind /srv/media /srv/away; umount /srv/media; touch /srv/media/stray");
+    app.sh("mkdir /srv/away; mount --bind /srv/media /srv/away; umount -l /srv/media; touch /srv/media/stray");
     app.soon(
         "shoal volume ls | grep -c '^safe_media.*is not mounted'",
         "1",
