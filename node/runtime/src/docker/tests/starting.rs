@@ -90,7 +90,7 @@ async fn a_task_runs_since_the_first_success_of_its_health_check() {
         panic!("it is not starting");
     };
     // The engine reports an event of the container.
-    runtime.shared.look(None);
+    runtime.shared.look();
     let Change::Running(after) = next_state(&mut receiver).await else {
         panic!("it does not run");
     };
