@@ -15,7 +15,7 @@ use std::{
 
 use nix::libc;
 use shoal_host::mount_table::MountTable;
-use shoal_runtime::docker::{LocalVolume, Mismatch};
+use shoal_runtime::docker::{LocalVolume, Mismatch, disks_inside};
 use shoal_scheduler::recovery::DiskFault;
 
 use crate::{
@@ -77,7 +77,10 @@ impl Examiner {
         if usage.must_exist && volume.data.try_exists().is_ok_and(|exists| !exists) {
             return sickness(format!("volume {name} is missing"), false);
         }
-        if let Some(mismatch) = volume.mismatch().filter(|_| usage.is_protected) {
+        if let Some(mismatch) = volume
+            .mismatch()
+            .filter(|one| usage.is_protected && !matches!(one, Mismatch::Covered(_)))
+        {
             // A running task keeps a folder that was renamed or detached. Only its copies fail.
             let is_kept = before.as_ref().is_none_or(|all| {
                 !all.is_empty() && all.iter().all(|(_, folder)| is_intact(folder))
@@ -100,7 +103,11 @@ impl Examiner {
             let _ = volume.remember();
         }
         let mounts = MountTable::read().ok()?;
-        let folders = Vec::from_iter([path.as_path()].into_iter().chain(mounts.inside(&path)));
+        let folders = Vec::from_iter(
+            [path.as_path()]
+                .into_iter()
+                .chain(disks_inside(&mounts, &path)),
+        );
         for folder in &folders {
             // A disk inside may be read-only or full on purpose.
             let is_inner = *folder != path;

@@ -99,6 +99,14 @@ impl Shared {
                 self.own_name()
             )));
         }
+        let users = self
+            .engine
+            .users_of(name)
+            .await
+            .map_err(|refusal| self.engine_failure(refusal))?;
+        if found.mismatch().is_some() && !users.is_empty() {
+            return Err(CopyFailure::lasting("the app still runs with the earlier files, and its copies would miss its writes. Stop the app first".to_owned()));
+        }
         crate::files::blocking(move || found.accept())
             .await
             .map_err(|error| self.file_failure(name, &error))

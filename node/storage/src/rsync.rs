@@ -44,11 +44,13 @@ const TRANSFER: [&str; 4] = [
     "--no-human-readable",
 ];
 /// Defines the shell function `confine FROM TO`, which mounts a folder so that no link in it is followed. Like Docker, it
-/// includes the disks that are mounted inside. The options of `--rbind` reach only the top.
+/// includes the disks that are mounted inside, but not network and FUSE mounts. The options of `--rbind` reach only the top.
 pub(super) const CONFINE: &str = r#"confine() {
 mount --no-mtab --rbind -o ro,nodev,nosymfollow "$1" "$2" || return
-findmnt --submounts --raw --noheadings --output TARGET --mountpoint "$2" | { read -r top && while read -r inner; do
-mount --no-mtab --no-canonicalize -o remount,bind,ro,nodev,nosymfollow "$(env printf %b "$inner")" || exit; done; }
+findmnt --submounts --raw --noheadings --output TARGET,FSTYPE --mountpoint "$2" | { read -r top && while read -r inner kind; do
+inner=$(env printf %b "$inner"); case ${kind%%.*} in
+9p | afs | ceph | cifs | fuse | nfs | nfs4 | smb3) mount --no-mtab --no-canonicalize -t tmpfs -o ro,mode=755 hidden "$inner" ;;
+*) mount --no-mtab --no-canonicalize -o remount,bind,ro,nodev,nosymfollow "$inner" ;; esac || exit; done; }
 }"#;
 /// After [`CONFINE`], runs a command with a mount of the folder `$0` on itself.
 pub(super) const CONFINED: &str = r#"confine "$0" "$0" && exec "$@""#;

@@ -11,7 +11,10 @@ use std::{
     process::Command,
 };
 
+use nix::sys::statvfs::{FsFlags, statvfs};
 use shoal_host::mount_table::MountTable;
+
+use super::inner_disks::{disks_inside, is_remote};
 
 /// If an anchor stands for a single file, the file has this name in the volume and in snapshots.
 pub const SINGLE_FILE: &str = ".shoal-file";
@@ -80,7 +83,7 @@ impl Anchor<'_> {
     fn settle_inside(&self, folder: &Path, fixed: &Fixed<'_>) -> io::Result<Option<PathBuf>> {
         let replaced = fixed.clear(folder, self.0, replaced_beside(folder)?)?;
         copy(self.0, folder)?;
-        for disk in fixed.mounts.inside(folder) {
+        for disk in disks_inside(&fixed.mounts, folder) {
             nix::unistd::syncfs(File::open(disk)?)?;
         }
         let spent = beside(self.0, "spent");
@@ -176,6 +179,13 @@ impl Fixed<'_> {
                 || self.in_use.iter().any(|path| path.starts_with(folder)))
     }
 
+    /// Whether a mount is a server's or read-only. It stays as it is, and the files that have arrived for it are set aside.
+    fn is_foreign(&self, point: &Path) -> bool {
+        self.mounts.has(point)
+            && (is_remote(&self.mounts, point)
+                || statvfs(point).is_ok_and(|disk| disk.flags().contains(FsFlags::ST_RDONLY)))
+    }
+
     /// A subvolume of btrfs is no mount point, but has a device of its own.
     fn is_disk(&self, folder: &Path) -> bool {
         let [own, above] =
@@ -204,6 +214,13 @@ impl Fixed<'_> {
         for name in names {
             let (path, target) = (folder.join(&name), aside.join(&name));
             match self.has(&path) {
+                true if self.is_foreign(&path) => {
+                    let arrived = new.join(&name);
+                    if arrived.exists() {
+                        copy(&arrived, &target)?;
+                        remove(&arrived)?;
+                    }
+                }
                 true => drop(self.clear(&path, &new.join(&name), target)?),
                 false => fs::rename(path, target)?,
             }

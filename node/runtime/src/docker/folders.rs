@@ -178,10 +178,11 @@ fn locate(
     };
     let _alone = SETTLING.lock().unwrap_or_else(PoisonError::into_inner);
     let (mismatch, is_protected) = (anchor.mismatch(&path), spec.protects(folder));
-    if let Some(mismatch) = mismatch
-        .as_ref()
-        .filter(|one| is_protected || matches!(one, Mismatch::Unmounted(_)))
-    {
+    if let Some(mismatch) = mismatch.as_ref().filter(|one| match one {
+        Mismatch::Unmounted(_) => true,
+        Mismatch::Covered(_) => false,
+        _ => is_protected,
+    }) {
         return Err(io::Error::other(
             mismatch.advice(folder.anchor.trim_start_matches(Folder::ANCHORS)),
         ));

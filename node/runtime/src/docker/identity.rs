@@ -14,7 +14,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use shoal_host::{mount_table::MountTable, replace::replace};
 
-use super::anchor::Anchor;
+use super::{anchor::Anchor, inner_disks::disks_inside};
 
 const NOTE: &str = "shoal-identity.json";
 /// The note of earlier versions. It exists if the folder itself was a mount point.
@@ -40,6 +40,9 @@ pub enum Mismatch {
     /// Another folder is there, with files.
     #[error("another folder has replaced {}", .0.display())]
     Exchanged(PathBuf),
+    /// A disk was mounted there after the tasks had started. They still write to the folder below it.
+    #[error("a disk was mounted at {}, which the app sees only after a restart", .0.display())]
+    Covered(PathBuf),
 }
 
 impl Mismatch {
@@ -137,7 +140,18 @@ impl Anchor<'_> {
             _ if !path.exists() => Mismatch::Missing,
             (true, true) if noted.had_files.is_none() => Mismatch::Exchanged,
             (true, false) if noted.had_files != Some(false) => Mismatch::Empty,
-            _ => return None,
+            _ => {
+                let is_new = |point: &&Path| {
+                    noted.volume.is_some()
+                        && !noted
+                            .inner_disks
+                            .iter()
+                            .any(|inner| path.join(inner) == *point)
+                };
+                return disks_inside(mounts, path)
+                    .find(is_new)
+                    .map(|point| Mismatch::Covered(point.to_owned()));
+            }
         };
         Some(kind(path.to_owned()))
     }
@@ -154,9 +168,8 @@ impl Anchor<'_> {
             ..Identity::default()
         };
         if is_protected {
-            let inner = mounts
-                .inside(path)
-                .filter_map(|point| point.strip_prefix(path).ok());
+            let inner =
+                disks_inside(&mounts, path).filter_map(|point| point.strip_prefix(path).ok());
             found.inner_disks = inner.map(Path::to_owned).collect();
             found.folder = Inode::of(path);
             let is_lasting = kind.is_some_and(|kind| WITH_LASTING_INODES.contains(&kind));
@@ -222,6 +235,11 @@ mod tests {
         let all = [&usb, &photos];
         assert_eq!(found(&all), None);
         assert_eq!(found(&[&usb]), Some(Mismatch::Unmounted(photos.clone())));
+        let late = data.join("late");
+        assert_eq!(
+            found(&[&usb, &photos, &late]),
+            Some(Mismatch::Covered(late))
+        );
         fs::rename(&data, &away).unwrap();
         assert_eq!(found(&all), Some(Mismatch::Missing(data.clone())));
         fs::create_dir(&data).unwrap();

@@ -37,6 +37,7 @@ mod image_source;
 mod images;
 mod incomplete_images;
 mod inheriting;
+mod inner_disks;
 mod labels;
 mod lan_networks;
 mod last_seen;
@@ -114,6 +115,7 @@ pub use self::{
     facts::EngineFacts,
     identity::Mismatch,
     image_source::{ImageSource, Order, Progress},
+    inner_disks::disks_inside,
     labels::LAUNCH,
     local_images::{EngineImages, ImageName, LocalImage},
     local_volumes::LocalVolume,

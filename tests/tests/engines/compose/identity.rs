@@ -13,6 +13,7 @@ fn an_app_gets_its_own_folder_with_all_its_disks_or_none_until_its_owner_accepts
     );
     let read = "c exec db cat '/data/my photos/cat'";
     app.sh("mkdir -p disk 'data/my photos'; mount -t tmpfs usb disk; mount --bind disk data/my*; echo one >disk/cat");
+    app.sh("mkdir data/dvd; mount -t tmpfs -o ro dvd data/dvd");
     app.sh("c up -d --copies 1 --restore-after never");
     assert_eq!(
         app.sh("shoal snapshot get $(shoal snapshot create usb) 'db:/data/my photos/cat'"),
@@ -38,9 +39,15 @@ fn an_app_gets_its_own_folder_with_all_its_disks_or_none_until_its_owner_accepts
     app.sh("mount --bind disk data/my*");
     app.soon(read, "two");
 
-    app.sh("c stop; umount -l data/my*; mv data old; mkdir -p 'data/my photos'; mount --bind disk data/my*");
+    app.sh("mv data old");
+    app.on(
+        1,
+        "shoal volume accept $(shoal volume ls -q | grep -m1 usb_)",
+    )
+    .refused(&["Stop the app first"]);
+    app.sh("c stop; umount -l old/my* old/dvd; mkdir -p 'data/my photos'; mount --bind disk data/my*; mkdir data/dvd; mount -t tmpfs dvd data/dvd");
     refusal("another folder has replaced");
     app.sh("$(shoal status 2>&1 | grep -o 'shoal volume accept [^)]*' | head -n 1)");
     app.soon(read, "two");
-    app.sh("c down -v; umount -l data/my* disk");
+    app.sh("c down -v; umount -l data/* disk");
 }
