@@ -172,7 +172,14 @@ mod tests {
         std::os::unix::fs::symlink("/var/lib", &link).unwrap();
         let mut coverage = Coverage {
             room: Some(1_000_000),
-            foreign: vec![(media.clone(), "player".to_owned())],
+            foreign: vec![(
+                Mount {
+                    kind: MountType::Bind,
+                    source: media.display().to_string(),
+                    ..Mount::default()
+                },
+                "player".to_owned(),
+            )],
             warnings: Vec::new(),
         };
         assert_eq!(coverage.reserve(&data, false), Err(Exclusion::OnlyRead));
