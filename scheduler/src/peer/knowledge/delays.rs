@@ -25,9 +25,11 @@ impl Knowledge {
     /// start the slot by different plans.
     pub(crate) fn awaited(&self) -> BTreeMap<SlotKey, (Duration, NodeId)> {
         let services = self.desired.catalog.services().iter();
+        let patient = self.services_that_wait_out_breaks();
         let waits = services.map(|(id, service)| (*id, service.spec.replace_after()));
-        let waits: BTreeMap<ServiceId, Duration> =
-            waits.filter(|(_, wait)| !wait.is_zero()).collect();
+        let waits: BTreeMap<ServiceId, Duration> = waits
+            .filter(|(id, wait)| !wait.is_zero() || patient.contains(id))
+            .collect();
         let mut awaited = BTreeMap::new();
         if waits.is_empty() {
             return awaited;
@@ -46,6 +48,10 @@ impl Knowledge {
                 };
                 let (since, wait) = match up_since {
                     Some(since) => (since, PLANS_AGREE),
+                    None if may_return && may_run(task) && wait.is_zero() => {
+                        let is_of_zone = self.desired.catalog.per_zone().contains(&task.service);
+                        (down_since, self.possible_break(is_of_zone, down_since))
+                    }
                     None if may_return && (may_run(task) || is_last(&self.desired, task)) => {
                         (down_since, *wait)
                     }
@@ -79,10 +85,16 @@ impl Knowledge {
             let wait = until.saturating_sub(self.clock.now.monotonic);
             let until = utc(self.clock.now.wall.saturating_add(wait));
             let name = self.desired.name_for_people(&node);
-            let reason = format!(
-                "waits until {until} for node {name}, which looks dead but may return (shoal.replace_after). If it will \
-                 not return, remove it (shoal node rm {name}), or shorten that time"
-            );
+            let service = self.desired.catalog.services().get(&slot.0);
+            let reason = match service.is_some_and(|one| one.spec.replace_after().is_zero()) {
+                true => format!(
+                    "waits at most until {until} for node {name}, because the network may be down"
+                ),
+                false => format!(
+                    "waits until {until} for node {name}, which looks dead but may return (shoal.replace_after). If it will \
+                     not return, remove it (shoal node rm {name}), or shorten that time"
+                ),
+            };
             delayed.insert(slot, reason);
         }
         delayed.extend(self.stopped_alone());

@@ -18,6 +18,7 @@
 //! Nothing here writes an entry, sends a message or starts a task.
 
 mod branches;
+mod breaks;
 mod clock;
 mod contact;
 mod delays;

@@ -10,7 +10,7 @@ use crate::{
     gossip,
     lease::{Inquiry, Reply, VoterAnswer},
     peer::{
-        Knowledge, Outbox,
+        Effect, Knowledge, Outbox,
         replication::calls::{Calls, Purpose},
     },
 };
@@ -38,6 +38,14 @@ impl Leases {
                     },
                 ),
             };
+            // QUIC resends ever more seldom, so an old connection would notice the end of a break too late for the lease.
+            if !self.data.is_empty()
+                && let Some(since) = known.nodes.presence.down_since(node)
+                && known.clock.now.monotonic
+                    < since + known.possible_break(self.scope.zone().is_some(), since)
+            {
+                out.effects.push_back(Effect::Redial(*node));
+            }
             calls.ask_voter(known, out, *node, purpose, &query);
         }
         let is_full = self.waiting.len() >= WAITING_MAX;

@@ -140,3 +140,40 @@ fn neither_a_move_nor_a_home_after_a_blackout_waits_for_the_grace() {
     );
     assert_eq!(restored(&mut world, SECOND * 15), 1);
 }
+
+#[test]
+fn a_protected_app_gets_no_second_container_in_a_break_but_after_a_death() {
+    for seed in 0..4 {
+        let mut world = World::cluster(3, Profile::Lan, seed);
+        for machine in 0..3 {
+            world.change_facts(machine, |facts| facts.runtimes.push("docker".into()));
+        }
+        pass(&mut world, SECOND * 5);
+        let web = json!({"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "web"}}});
+        for mut spec in [spec(DB, &[("restore_after", "1m")]), web] {
+            spec["Labels"] = json!({"com.docker.stack.namespace": "shop", "com.docker.stack.container-name": ""});
+            spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.feature==compose"]);
+            let spec_json = spec.to_string();
+            ordered(&mut world, 0, Order::CreateService { spec_json });
+        }
+        pass(&mut world, SECOND * 90);
+        let tasks = world.running_tasks("web");
+        let has_changed = |world: &World| world.running_tasks("web") != tasks;
+        for seconds in [10, 30, 180] {
+            switch_off(&mut world);
+            assert!(!until(&mut world, SECOND * seconds, has_changed), "{seed}");
+            world.links.mend();
+            assert!(!until(&mut world, SECOND * 60, has_changed), "{seed}");
+        }
+        let machine = world
+            .machines
+            .iter()
+            .position(|one| one.tasks.values().any(|task| task.spec.name == "web"));
+        world.cut_power(machine.unwrap());
+        assert!(
+            until(&mut world, SECOND * 12, |world| world
+                .runs_exactly("web", 1)),
+            "{seed}"
+        );
+    }
+}
