@@ -29,7 +29,7 @@ fn a_pause_ends_without_the_agent_and_only_the_fence_ends_a_freeze() {
     let process = app.sh(PROCESS);
     all("block", &["1", "2", "3"]);
     let lease = app.sh(
-        "docker inspect -f '{{range .Mounts}}{{println .Source}}{{end}}' nap-db-1 | grep /lease",
+        "docker inspect -f '{{range .Mounts}}{{println .Destination .Source}}{{end}}' nap-db-1 | grep -oP '^/run/shoal/lease \\K.*'",
     );
     app.soon(&format!("test -e {lease} || echo frozen"), "frozen");
     app.soon("shoal status 2>&1 | grep -om1 'is frozen'", "is frozen");
