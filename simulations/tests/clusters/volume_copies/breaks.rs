@@ -4,7 +4,10 @@ use super::*;
 
 fn household(seed: u64) -> World {
     let mut world = with(&[DB], &[("restore_after", "1m")], 3, seed);
-    pass(&mut world, SECOND * u32::try_from(seed).unwrap() / 2);
+    pass(
+        &mut world,
+        SECOND * u32::try_from(seed).unwrap_or_default() / 2,
+    );
     world
 }
 
