@@ -213,9 +213,12 @@ impl Registry {
         Ok(self.take_in(signed.clone()))
     }
 
-    /// Whether this node would refuse the write because of its author. Always false for entries about trust.
+    /// Whether this node would refuse the write because of its author. Always false for entries that change whom
+    /// nodes trust. An endorsement by such an author changes nothing.
     pub(crate) fn is_void_order(&self, signed: &Signed) -> bool {
-        !signed.write.key.says_whom_to_trust() && self.check_author(signed).is_err()
+        let key = &signed.write.key;
+        (key.kind == kind::ENDORSEMENT || !key.says_whom_to_trust())
+            && self.check_author(signed).is_err()
     }
 
     /// Refuses writes of a removed node and orders of a demoted one, unless a member endorses them.

@@ -415,3 +415,25 @@ fn a_demoted_primary_stops_asking_the_voters() {
 fn a_replica_of_a_forgotten_term_is_set_aside() {
     passes_with_two_volumes(207_808);
 }
+
+#[test]
+fn a_node_behind_a_nat_meets_those_that_have_joined_just_after_it() {
+    use Feature::*;
+    let case = Case {
+        script: "".parse().unwrap(),
+        ..Case::of(202_313)
+    };
+    let features = [
+        Roles, Secrets, Singletons, Volumes, Copies, Mirror, TwoVolumes,
+    ];
+    assert_eq!(fuzz::explore(&case, &features).report.violation, None);
+}
+
+#[test]
+fn a_worker_that_reaches_no_manager_drops_its_void_endorsement() {
+    use Feature::*;
+    passes_with(
+        7_310_015,
+        &[Nat, Roles, Singletons, Copies, Outages, Drills, Breaks],
+    );
+}

@@ -302,7 +302,12 @@ impl Sync {
         let jitter = out.rng.random_range(500..1_500_u32);
         self.next_members = now.saturating_add(interval * factor * jitter / 1_000);
         self.quiet = (self.quiet + 1).min(QUIET_MAX);
-        if let Some(peer) = rumours::any_peer(&known.nodes, out) {
+        let any = rumours::any_peer(&known.nodes, out);
+        let admitter = (self.quiet < QUIET_MAX)
+            .then(|| admitter_of_unmet(known))
+            .flatten()
+            .filter(|node| Some(*node) != any);
+        for peer in any.into_iter().chain(admitter) {
             let members = known.nodes.membership.digest();
             let question = Query::Compare {
                 desired: vec![],
@@ -356,6 +361,22 @@ impl Sync {
         self.fruitless.insert(peer, fruitless);
         is_complete
     }
+}
+
+/// The node that has admitted a member whom this node has never met. A random peer may be behind a NAT, but an admitter
+/// could be dialled.
+fn admitter_of_unmet(known: &Knowledge) -> Option<NodeId> {
+    let (desired, nodes) = (&known.desired, &known.nodes);
+    if nodes.living_here.len() + 1 >= desired.neighbours().len() {
+        return None;
+    }
+    let unmet = desired
+        .neighbours()
+        .iter()
+        .filter(|node| **node != known.me() && !nodes.presence.has_addresses(node));
+    let mut admitters = unmet.filter_map(|node| Some(desired.catalog.member(node)?.admitted_by));
+    admitters
+        .find(|node| *node != known.me() && nodes.presence.is_alive(node) && nodes.is_near(node))
 }
 
 #[cfg(test)]
