@@ -215,3 +215,40 @@ fn a_task_that_does_not_stop_delays_a_takeover_only_by_its_grace_period() {
     set_full(&mut world, 0, true);
     restored(&mut world, SECOND * 45);
 }
+
+#[test]
+fn an_app_goes_on_if_its_home_is_demoted_while_the_mirror_is_turned_on_or_off() {
+    for is_on in [false, true] {
+        let mut world = match is_on {
+            true => with(&[DB], &[("every", "1h")], 4, 6),
+            false => with_mirror(4, 6),
+        };
+        let (before, node) = (writes(&world, 0), world.machines[0].id());
+        world.kill_agent(0);
+        let order = update(&mut world, 1, &mirrored(is_on, 2));
+        world.order(1, order);
+        let known = view(&mut world, 1).nodes[&node].clone();
+        let spec = shoal_scheduler::spec::NodeSpec {
+            role: "worker".to_owned(),
+            ..known.spec
+        };
+        world.order(
+            1,
+            Order::UpdateNode {
+                node,
+                version: known.version,
+                spec,
+            },
+        );
+        pass(&mut world, SECOND / 2);
+        world.boot(0);
+        pass(&mut world, SECOND * 180);
+        assert_eq!(
+            places(&world).len(),
+            1,
+            "{is_on}: {:?}",
+            view(&mut world, 1).warnings
+        );
+        assert!(writes(&world, places(&world)[0]).starts_with(&before));
+    }
+}

@@ -89,8 +89,12 @@ impl Image {
         let is_caretaker =
             self.app.home.is_none() && self.status.header.primary == me && self.is_current(known);
         let has_work = self.status.header.exists() || !self.app.volumes.is_empty();
-        let is_wanted =
-            has_work && (self.is_home || is_caretaker || self.is_donor || self.is_taking_over);
+        let is_wanted = has_work
+            && (self.is_home
+                || is_caretaker
+                || self.is_heir(known)
+                || self.is_donor
+                || self.is_taking_over);
         let must_yield = known.life.is_leaving()
             || known.desired.is_demoted()
             || self
@@ -124,6 +128,18 @@ impl Image {
             self.adopt_strays(known, out);
         }
         self.duty = Some(duty.unwrap_or_else(|| self.serving(known, name, usage, may_change)));
+    }
+
+    /// Whether this node copies the volumes out for a home that was demoted before it could do so.
+    fn is_heir(&self, known: &Knowledge) -> bool {
+        let (me, trust) = (known.me(), known.desired.registry.trust());
+        let mut able = self.record().current.iter().filter(|node| {
+            !trust.is_demoted(node) && (**node == me || known.nodes.presence.is_alive(node))
+        });
+        self.app.volumes.is_empty()
+            && self.app.home.is_some_and(|home| trust.is_demoted(&home))
+            && self.is_current(known)
+            && able.next() == Some(&me)
     }
 
     /// Whether no replica can have data that the app needs.

@@ -7,7 +7,7 @@ use crate::{
     mirror::Duty,
     peer::{
         Knowledge, Outbox,
-        orders::volume::group::Group,
+        orders::volume::{group::Group, mirrors},
         running::{Running, missing::Missing, singletons::is_with_runtime},
     },
     reconcile::LocalTask,
@@ -49,6 +49,21 @@ impl Image {
             && stored.exists()
             && stored.volumes.get(volume) == self.status.header.volumes.get(volume)
             && matches!(&self.duty, Some(Duty::Serve(serving)) if serving.volumes.is_some())
+    }
+
+    /// Whether a worker has a volume outside of the image, and no replica can take its place.
+    fn is_left_to_worker(&self, known: &Knowledge, name: &str, volume: &str) -> bool {
+        let lacks_it = |node| {
+            known.nodes.presence.is_alive(&node)
+                && mirrors::report_of(known, &node, name)
+                    .is_none_or(|one| !one.volumes.contains(volume))
+        };
+        known.desired.is_demoted()
+            && !self.status.header.volumes.contains_key(volume)
+            && self.status.proposal.is_none()
+            && Group::names_on(&known.desired, &known.me()).contains(volume)
+            && known.life.has_synced
+            && known.desired.promoted().all(lacks_it)
     }
 
     /// Whether a task must stop using a volume.
@@ -111,10 +126,9 @@ impl Mirroring {
                             || image.app.volumes.contains_key(volume)
                             || header.volumes.contains_key(volume)))
             };
-            if !volumes_of(spec)
-                .filter(concerns)
-                .all(|volume| image.is_ready(&volume))
-            {
+            if !volumes_of(spec).filter(concerns).all(|volume| {
+                image.is_ready(&volume) || image.is_left_to_worker(known, name, &volume)
+            }) {
                 return Err(image.lack(known, name, &spec.name));
             }
         }
