@@ -12,7 +12,7 @@ use crate::{restoring, session::Session};
 pub(crate) struct AcceptArgs {
     /// Name of the volume or folder, as in `shoal volume ls`
     volume: String,
-    /// Node with the folder [default: the home of its data]
+    /// Node with the folder [default: the home of its data, or else this node]
     #[arg(long)]
     node: Option<String>,
 }
@@ -27,11 +27,10 @@ pub(super) async fn run(
         .get("/shoal/v1/volumes?homes-only=true")
         .await?;
     homes.retain(|home| home.name == volume);
-    let name = harmless(&volume);
-    let home = homes
-        .first()
-        .ok_or_else(|| CliError::failed(format!("no such volume: {name}. See shoal volume ls")))?;
-    let node = node.unwrap_or_else(|| home.node_id.clone());
-    restoring::job::<()>(session, Some(&node), &DataJob::Accept { volume }).await?;
+    let (name, node) = (
+        harmless(&volume),
+        node.or(homes.into_iter().next().map(|home| home.node_id)),
+    );
+    restoring::job::<()>(session, node.as_deref(), &DataJob::Accept { volume }).await?;
     session.out.line(&name)
 }

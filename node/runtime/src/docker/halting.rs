@@ -86,6 +86,33 @@ impl Watcher {
         }
     }
 
+    /// Kills a container that another program has started on other data than its own. Its successor is refused, with advice.
+    pub(super) async fn check_start_by_hand(&self, container: &str, change: &Change) {
+        let (spec, told) = (&self.launch.spec, self.told.as_ref().and_then(Change::live));
+        let is_restart = told
+            .zip(change.live())
+            .is_some_and(|(before, now)| !before.container.is_empty() && before.pid != now.pid);
+        if !is_restart || spec.copies().is_none() {
+            return;
+        }
+        let engine = EngineClient(Some(self.shared.clone()));
+        for mount in spec
+            .container()
+            .mounts
+            .iter()
+            .filter(|one| one.is_local_data())
+        {
+            if let Ok(Some(volume)) = engine.volume(&mount.source).await
+                && let Ok(Some(mismatch)) =
+                    tokio::task::spawn_blocking(move || volume.mismatch()).await
+                && !matches!(mismatch, super::identity::Mismatch::Covered(_))
+                && engine.crash(container).await.is_ok()
+            {
+                return tracing::warn!(service = %spec.name, "killed a container that another program has started: {mismatch}");
+            }
+        }
+    }
+
     /// Reports the task as halted, and returns when that may have changed.
     pub(super) async fn stay_halted(&mut self, container: &mut String) {
         self.shared.ends.set_halted(self.task(), true);

@@ -42,6 +42,10 @@ impl EngineClient {
         let labels::ContainerOwner::Ours(task) = labels::read(&all, &shared.owner, me) else {
             return true;
         };
+        // The slot has gone on elsewhere, so a `docker stop` here must not outlast the return of its data.
+        if let Some(last) = holder.id.as_deref().and_then(|id| shared.holder_of(id)) {
+            shared.ends.set_halted(last, false);
+        }
         holder.name != Some(format!("/{name}"))
             || (holder
                 .state

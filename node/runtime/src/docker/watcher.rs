@@ -282,7 +282,10 @@ impl Watcher {
                 // It does not run yet. Wait for the next event.
                 Observed::Created => {}
                 Observed::Unhealthy(_) if is_excused => {}
-                Observed::Live(change) => self.tell_live(change),
+                Observed::Live(change) => {
+                    self.check_start_by_hand(&container, &change).await;
+                    self.tell_live(change);
+                }
                 // The task keeps its state: it runs if it was healthy before.
                 Observed::Unhealthy(mut live) if self.launch.spec.extras().runs_unhealthy => {
                     if !matches!(self.told, Some(Change::Running(_))) {

@@ -49,5 +49,11 @@ fn an_app_gets_its_own_folder_with_all_its_disks_or_none_until_its_owner_accepts
     refusal("another folder has replaced");
     app.sh("$(shoal status 2>&1 | grep -o 'shoal volume accept [^)]*' | head -n 1)");
     app.soon(read, "two");
+
+    // The engine asks nobody before it starts a container.
+    app.sh("docker stop usb-db-1; umount -l data/my*; docker start usb-db-1");
+    app.soon("docker ps -qf name=usb", "");
+    app.sh("mount --bind disk data/my*");
+    app.soon(read, "two");
     app.sh("c down -v; umount -l data/* disk");
 }
