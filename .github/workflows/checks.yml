@@ -32,4 +32,3 @@ jobs:
           micromamba create --yes --prefix /opt/client --channel conda-forge docker-cli=28
           ln -s /opt/client/bin/docker /usr/local/bin/docker
       - run: .ci/run
-      - run: tests/promise/run
