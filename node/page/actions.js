@@ -69,6 +69,7 @@ const ACTIONS = {
   Start: ofApp("Start"),
   Restart: ofApp("Restart"),
   Undo: ofApp("Undo"),
+  Cancel: { verb: "Give up", request: ({ app }) => ({ Kind: "Cancel", App: app.Name }) },
   Down: ofApp("Remove", "Down"),
   Deploy: {
     verb: "Deploy",

@@ -25,6 +25,7 @@ function App({ app, overview, act }) {
     <div class="heading"><h3>${app.Name}</h3><span class="state ${tone}">${app.Desired ? `${app.Running} of ${app.Desired} running` : app.State}</span></div>
     ${app.URLs.map((url) => html`<${Address} url=${url} />`)}
     ${app.Protection && html`<p class=${app.IsProtected ? "faint" : "banner warn"}>Protection: ${app.Protection}</p>`}
+    ${app.Operation && html`<p class="buttons">${app.Operation} ${button(["Cancel", "Give up"])}</p>`}
     ${app.Warnings.map((text) => html`<p class="banner warn">${text}</p>`)}
     ${app.Kind === "compose" && !app.Revision && html`<p class="faint">To edit it here, type <code>shoal compose up -d</code> once in its folder.</p>`}
     ${app.Kind === "compose" ? html`<p class="foot buttons">

@@ -114,6 +114,7 @@ impl Command {
                 None => Order::AddToken(id, record),
             },
             Self::AddToken { .. } | Self::InZone(..) => return None,
+            Self::App(_) | Self::Cancel { .. } => return None,
             Self::By(grant, command) => Order::By(grant, Box::new(command.into_order()?)),
         })
     }

@@ -42,6 +42,7 @@
 
 pub mod access;
 pub mod addressing;
+pub mod app;
 mod compat;
 pub mod file;
 pub mod floating;

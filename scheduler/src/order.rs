@@ -1,10 +1,12 @@
 //! Orders, which are changes that a user asks for, and their results. An order becomes one or more writes of the
 //! registry.
 
+mod app;
 mod error;
 
 use std::{collections::BTreeSet, time::Duration};
 
+pub use app::{AppOptions, AppOrder};
 use bytes::Bytes;
 pub use error::OrderError;
 use shoal_membership::NodeId;
@@ -226,6 +228,15 @@ pub enum Command {
     },
     /// Like [`Order::By`].
     By(GrantId, Box<Command>),
+    /// Change an app.
+    App(Box<AppOrder>),
+    /// End the operation of an app.
+    Cancel {
+        /// The name of the app.
+        app: String,
+        /// Do it even if the app stays half changed.
+        force: bool,
+    },
 }
 
 /// An order that waits for its person's signature.

@@ -58,7 +58,8 @@ exemptions! {
     DataStranded = "data-stranded",
     /// The machine with the newest data was out of reach, or has lost it.
     HomeGone = "home-gone",
-    /// The old or the new writer has lost entries since the data came to the old one.
+    /// The old or the new writer has lost entries since the data came to the old one. They write at the same time only
+    /// without leases, and out of each other's reach.
     HomeForgotten = "home-forgotten",
     /// All replicas with the latest writes to a mirror are lost, or on workers. Only a person may go on without them.
     NoReplica = "no-current-replica",
@@ -69,6 +70,16 @@ exemptions! {
     /// The machine with the data was lost, or two machines have written to the volume. Only a person may use or delete the
     /// data that is in the way.
     OldData = "old-data-in-the-way",
+    /// A person has started new voters.
+    NewVoters = "person-starts-voters",
+    /// A person has promoted a third manager.
+    Promotion = "person-promotes",
+    /// A person has reset a machine that is no member.
+    Reset = "person-resets-machine",
+    /// A person has removed a node whose machine was wiped.
+    Removal = "person-removes-node",
+    /// A person has cancelled an operation, because its snapshots were lost with their machines.
+    Cancel = "person-cancels-operation",
 }
 
 /// One fault that hits a healthy cluster, and lasts.
@@ -88,6 +99,12 @@ pub(crate) struct Audit {
     pub(crate) views: BTreeMap<usize, Arc<ClusterView>>,
     /// The latest record that a primary has proposed for each mirror.
     pub(crate) records: BTreeMap<String, shoal_scheduler::mirror::Record>,
+    /// The data that users have restored: its volume, its writes, and when it was put in place.
+    pub(crate) chosen: Vec<(
+        String,
+        Vec<shoal_scheduler::task::TaskId>,
+        std::time::Duration,
+    )>,
     /// A bit for each exemption. Rules only read the world.
     pub(crate) used: AtomicU64,
 }

@@ -25,6 +25,8 @@ pub(crate) enum EventKind {
     Copied(Box<VolumeCopy>),
     /// The work with snapshots that has this ticket ends.
     Snapshot(Ticket, Box<SnapshotJob>),
+    /// A job for the operation of an app ends.
+    AppJob(Ticket),
     /// The agent looks after its mirrored images.
     Mirrors,
     /// A machine that asked to join learns that it was admitted.

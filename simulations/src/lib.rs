@@ -32,6 +32,7 @@ mod moment;
 pub mod placement;
 #[cfg(feature = "experiments")]
 pub mod plan;
+pub mod project;
 mod queue;
 mod reach;
 #[cfg(feature = "experiments")]

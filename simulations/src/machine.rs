@@ -51,6 +51,8 @@ pub struct Machine {
     pub(crate) set_aside: Option<String>,
     /// The work with snapshots that the agent does now.
     pub(crate) snapshot_jobs: BTreeSet<Ticket>,
+    /// The jobs for operations that are under way, each with the life of the agent that has begun it.
+    pub(crate) app_jobs: Vec<(u64, Ticket)>,
     /// The helpers of mirrored images, and the run of the agent that looks after them.
     pub(crate) helpers: BTreeMap<String, crate::replica::Helper>,
     pub(crate) supervised_in: u64,
@@ -156,6 +158,7 @@ impl Machine {
             snapshots: BTreeMap::new(),
             set_aside: None,
             snapshot_jobs: BTreeSet::new(),
+            app_jobs: Vec::new(),
             helpers: BTreeMap::new(),
             supervised_in: 0,
             granted: None,

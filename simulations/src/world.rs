@@ -1,5 +1,6 @@
 //! The simulated world: machines, the network between them, and the time. `steps` has the event loop.
 
+mod app_jobs;
 mod effects;
 mod fences;
 pub(crate) mod hacked;

@@ -54,7 +54,7 @@ fn every_known_bug_is_found_by_its_rule() {
         // Some machines behind NATs never hear each other. This bug shows there, even if nothing else happens.
         // The drills before the first act find some other bugs.
         let mut drawn = Feature::drawn(&Case::of(first));
-        drawn.retain(|one| *one != Feature::Breaks);
+        drawn.retain(|one| ![Feature::Breaks, Feature::Projects].contains(one));
         let (acts, features) = match known.bug {
             PlantedBug::StaleReplicaTakesOver => ("whole", &drawn[..]),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),

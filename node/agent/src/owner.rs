@@ -131,6 +131,7 @@ pub(super) struct Waiting {
     done: Vec<(Orderer, Outcome)>,
     /// Jobs that start together, after the last effect of an input.
     snapshots: Vec<(Ticket, SnapshotJob)>,
+    app_jobs: shoal_storage::AppJobs,
 }
 
 /// Where inputs come from.
@@ -157,6 +158,7 @@ impl Owner {
         for image in self.storage.find_images() {
             self.peer.report_finding(image);
         }
+        self.storage.set_apps(self.peer.apps().clone());
         let mut data_report = self.storage.resume(DataState::of(&self.peer));
         self.carry_out();
         let mut pace = tokio::time::interval(VIEW_PACE);
@@ -195,6 +197,10 @@ impl Owner {
                 Some(guests) = sources.guests.changed() => self.input(Input::Guests(guests)),
                 Ok(()) = claims.changed() => {
                     self.peer.report_claims(claims.borrow().values().cloned().collect());
+                    self.input(Input::Tick);
+                }
+                Some((ticket, result)) = self.waiting.app_jobs.finished() => {
+                    self.peer.finish_app_job(ticket, result);
                     self.input(Input::Tick);
                 }
                 Some(finding) = findings.recv() => {

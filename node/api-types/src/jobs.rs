@@ -174,6 +174,8 @@ pub enum DataJob {
     AwaitEdit { secret: String },
     /// Let whatever is in the place of a volume or its folder count as its data. The answer is empty.
     Accept { volume: String },
+    /// Answer: the id of the snapshot that is ready for a [`Job::Place`] of these volumes, if there is one.
+    Fetched { volumes: Vec<SavedVolume> },
 }
 
 /// Why a snapshot was made outside of the regular copies.
@@ -182,7 +184,7 @@ pub enum DataJob {
 pub enum Purpose {
     /// It stays until a user deletes it.
     Manual,
-    /// Only the last ones stay: twice as many as [`UNDO_STEPS`].
+    /// Those of an app's versions stay, and the last ones: twice as many as [`UNDO_STEPS`].
     Update,
 }
 

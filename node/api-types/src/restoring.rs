@@ -1,4 +1,4 @@
-//! How a restore marks the services that it has stopped. The marks outlast an interrupted command.
+//! How the command line of earlier releases marks the services that a restore has stopped. The marks outlast an interrupted command.
 
 use shoal_scheduler::{spec::ServiceSpec, view::harmless};
 

@@ -11,7 +11,7 @@ use super::{
     logs, networks, people_routes, services, tasks, volumes,
 };
 use crate::{
-    apps::{projects, stopping, strays},
+    apps::{operations, projects, records, stopping, strays},
     backend::handle::AgentHandle,
     cluster::{
         held_back, info, init_join, nodes, partitions, ping, readiness, shoal, swarm,
@@ -129,6 +129,8 @@ fn docker_routes() -> Router<AgentHandle> {
 
 fn shoal_routes() -> Router<AgentHandle> {
     Router::new()
+        .route("/apps/{id}", get(records::inspect).post(operations::order))
+        .route("/apps/{id}/operation", delete(operations::cancel))
         .route("/check", post(planned::check))
         .route("/cluster", get(shoal::cluster))
         .route("/containers", get(container_list::list))

@@ -98,6 +98,9 @@ pub(super) enum TopCommand {
     Backup(backup::BackupCommand),
     /// Bring an app with copies back now, in the way that loses least
     Recover(recover::RecoverArgs),
+    /// Follow or cancel what happens to an app, and list its earlier versions
+    #[command(subcommand)]
+    App(crate::app::AppCommand),
     /// Manage the voters: the nodes that decide which node may run a singleton
     #[command(subcommand)]
     Voters(voters::VotersCommand),
@@ -155,6 +158,7 @@ pub(super) async fn dispatch(
         TopCommand::Config(command) => file::run(session, file::Kind::Config, command).await,
         TopCommand::Volume(command) => volume::run(session, command).await,
         TopCommand::Snapshot(command) => snapshot::run(session, command).await,
+        TopCommand::App(command) => crate::app::run(session, command).await,
         TopCommand::Recover(args) => recover::run(session, args).await,
         TopCommand::Backup(command) => backup::run(session, command).await,
         TopCommand::Address(command) => address::run(session, command).await,

@@ -9,7 +9,9 @@ use clap::{
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Apps",
-        &["compose", "stack", "service", "network", "secret", "config"],
+        &[
+            "compose", "app", "stack", "service", "network", "secret", "config",
+        ],
     ),
     (
         "Watching",

@@ -6,6 +6,7 @@
 //! that can't run until the user does something, 4 for alarms in `status`, 130 after ^C.
 
 mod address;
+mod app;
 mod backup;
 mod closed_ports;
 mod commands;
@@ -59,7 +60,7 @@ mod tasks;
 mod token;
 mod top;
 mod ui;
-mod undo;
+
 mod user;
 mod version;
 mod volume;

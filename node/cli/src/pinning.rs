@@ -30,11 +30,6 @@ pub(super) async fn pin_preferring(
     prefers_local: bool,
     specs: Vec<(&mut Value, Option<String>)>,
 ) -> Result<(), CliError> {
-    let query = if prefers_local {
-        "?prefer-local=true"
-    } else {
-        ""
-    };
     let client = &session.client;
     // With the uplink down, each request takes some seconds.
     let requests = specs.into_iter().map(|(spec, credentials)| async move {
@@ -47,13 +42,15 @@ pub(super) async fn pin_preferring(
         if is_process || image.contains('@') || check_image(&image).is_err() {
             return None;
         }
+        let app = spec::of_service(spec)
+            .stack()
+            .filter(|_| prefers_local)
+            .map(str::to_owned);
+        let target = shoal_client::query::Target::new(format!("/distribution/{image}/json"))
+            .maybe("prefer-local", prefers_local.then_some(true))
+            .maybe("app", app);
         let found = client
-            .write(
-                Method::GET,
-                &format!("/distribution/{image}/json{query}"),
-                None,
-                credentials,
-            )
+            .write(Method::GET, target.as_ref(), None, credentials)
             .await
             .ok()?
             .ok()?;

@@ -10,6 +10,7 @@ use super::{
     format::{table::align, words::harmless},
     session::Session,
 };
+use shoal_api_types::apps::request::{Change, ObjectKind};
 
 const PATH: &str = "/shoal/v1/plan";
 
@@ -133,6 +134,20 @@ fn summary(steps: &[ForecastStep], pending: usize) -> String {
         true => "No task would start, stop or move. Nothing was changed.".to_owned(),
         false => format!("{}. Nothing was changed.", words.join(", ")),
     }
+}
+
+/// The changes of services in an order, for [`check`] and [`show`].
+pub(crate) fn of_services(changes: &[Change]) -> Vec<Value> {
+    let planned = changes.iter().filter_map(|change| match change {
+        Change::Put { existing, spec, .. } => Some(planned_change(
+            existing.as_ref().map(|(id, _)| id.as_str()),
+            Some(spec),
+        )),
+        Change::Remove { kind, id, .. } => {
+            (*kind == ObjectKind::Service).then(|| planned_change(Some(id), None))
+        }
+    });
+    planned.collect()
 }
 
 #[cfg(test)]

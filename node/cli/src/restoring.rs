@@ -1,29 +1,30 @@
-//! The steps that all restores have in common: fetch the snapshots, stop the services, put the volumes in place, and
-//! start the services again.
+//! The steps that all restores have in common: fetch the snapshots, and order the cluster to put them in place.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use shoal_api_types::{
+    apps::request::{AppRequest, Change},
     jobs::Job,
-    objects::{Me, Node, Service, Task, spec},
-    restoring::{BACKUP_LABEL, HELD, REPLICAS_LABEL, ZONES_LABEL},
+    objects::{Me, Node, Service, spec},
+    restoring::{BACKUP_LABEL, HELD, REPLICAS_LABEL, ZONES_LABEL, is_stopped},
 };
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::values::WriteArgs;
 use shoal_scheduler::{
+    app::{OperationKind, Part},
+    order::AppOptions,
     recovery::{DataOverview, Obstacle, Step},
     spec::{Availability, ServiceSpec, zone},
-    volume::{SavedVolume, short_id},
+    volume::{SavedVolume, is_mounted},
 };
 
 use super::{format::words::harmless, session::Session};
+use crate::app::App;
 
 /// Time limit for a job of a node. Large volumes need days on a slow link.
 pub(super) const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
-/// Time limit for the tasks of a service to stop.
-const STOP_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// A node, as a restore needs to know it.
 #[derive(Clone)]
@@ -50,11 +51,26 @@ pub(super) struct Restore {
     pub(super) taken_at: u64,
     /// The only zone in which the services have to stop.
     pub(super) zone: Option<String>,
-    /// For the restore of a zone: the id of the backup.
-    pub(super) backup: Option<String>,
 }
 
 impl Restore {
+    fn part(&self) -> Part {
+        let mut part = Part::default();
+        (part.slots, part.volumes, part.node) = (
+            self.slots.clone(),
+            self.volumes.clone(),
+            self.machine.id.clone(),
+        );
+        (part.ids, part.taken_at) = (vec![self.id.clone()], self.taken_at);
+        if let Job::FetchCopy {
+            keeper, snapshot, ..
+        } = &self.fetch
+        {
+            part.copies.insert(keeper.clone(), snapshot.clone());
+        }
+        part
+    }
+
     pub(super) fn names(&self) -> Vec<&str> {
         let volumes = self.volumes.iter();
         volumes.map(|one| one.volume.name.as_str()).collect()
@@ -175,16 +191,7 @@ pub(super) async fn services_of(
     }
 }
 
-/// Creates a service, or gives it a new spec.
-async fn put(session: &Session, spec: &Value) -> Result<shoal_client::client::Written, CliError> {
-    let target = match service(session, spec::name(spec)).await? {
-        Some(existing) => Target::update("/services", &existing, WriteArgs::default()),
-        None => Target::new("/services/create"),
-    };
-    session.client.post(&target, Some(spec)).await
-}
-
-/// A spec without what [`stop`] has added.
+/// A spec without what an interrupted restore of an earlier release has added.
 pub(super) fn resumed(spec: &Value) -> Value {
     let mut spec = spec.clone();
     let count = spec
@@ -225,116 +232,6 @@ pub(super) fn read(spec: &Value) -> ServiceSpec {
 
 fn outside_of(name: &str) -> String {
     format!("node.labels.{}!={name}", zone::LABEL)
-}
-
-/// The zones in which a service stops. Empty: all. The slots of an ordinary service would only move to other zones.
-fn stopping_zones<'a>(spec: &Value, zones: &'a [String]) -> &'a [String] {
-    let spec = read(spec);
-    if spec.is_per_zone() || spec.mode.is_global() {
-        zones
-    } else {
-        &[]
-    }
-}
-
-/// Gives a service a spec with which it has no tasks in these zones.
-async fn stop(
-    session: &Session,
-    spec: &Value,
-    zones: &[String],
-    backup: Option<&str>,
-) -> Result<(), CliError> {
-    let (mut stopped, mode) = (resumed(spec), read(spec).mode);
-    if !zones.is_empty() {
-        let mut constraints = read(&stopped).task_template.placement.constraints;
-        constraints.extend(zones.iter().map(|zone| outside_of(zone)));
-        stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(constraints);
-        stopped["Labels"][ZONES_LABEL] = zones.join(",").into();
-        if let Some(id) = backup {
-            stopped["Labels"][BACKUP_LABEL] = id.into();
-        }
-    } else if mode.is_global() || mode.is_job() {
-        stopped["TaskTemplate"]["Placement"]["Constraints"] = json!(
-            [
-                read(&stopped).task_template.placement.constraints,
-                vec![HELD.to_owned()]
-            ]
-            .concat()
-        );
-    } else {
-        stopped["Labels"][REPLICAS_LABEL] = replicas(&stopped).to_string().into();
-        stopped["Mode"] = json!({"Replicated": {"Replicas": 0}});
-    }
-    put(session, &stopped).await.map(drop)
-}
-
-/// Waits until the tasks of a service have ended on all machines that are up.
-async fn wait_until_stopped(
-    session: &Session,
-    name: &str,
-    zones: &[String],
-) -> Result<(), CliError> {
-    let (started, filters) = (Instant::now(), json!({"service": {name: true}}));
-    while started.elapsed() < STOP_TIME_MAX {
-        let (tasks, machines) = (
-            Target::new("/tasks").with("filters", &filters),
-            machines(session).await?,
-        );
-        let tasks: Vec<Task> = session.client.get(tasks).await?;
-        let is_live = |task: &Task| {
-            let is_up = machines
-                .iter()
-                .filter(|one| zones.is_empty() || zones.iter().any(|zone| zone == one.zone()))
-                .any(|one| one.id == task.node_id.as_str() && one.object.status.state == "ready");
-            is_up && ["preparing", "starting", "running"].contains(&task.status.state.as_str())
-        };
-        if !tasks.iter().any(is_live) {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    Err(CliError::failed(format!(
-        "the tasks of service {name} don't stop: see shoal service ps {name}"
-    )))
-}
-
-/// Stops services at the same time. Each gets its spec for that.
-pub(super) async fn stop_all(session: &Session, specs: &[Value]) -> Result<(), CliError> {
-    stop_in(session, specs, &[], None).await
-}
-
-async fn stop_in(
-    session: &Session,
-    specs: &[Value],
-    zones: &[String],
-    backup: Option<&str>,
-) -> Result<(), CliError> {
-    // One write after the other: a new service also creates the servers of its shared volumes.
-    for spec in specs {
-        stop(session, spec, stopping_zones(spec, zones), backup).await?;
-    }
-    for spec in specs {
-        wait_until_stopped(session, spec::name(spec), stopping_zones(spec, zones)).await?;
-    }
-    Ok(())
-}
-
-/// Puts each service after those on which it depends. A service does not wait for one that is stopped.
-fn in_start_order(mut rest: Vec<&Value>) -> Vec<&Value> {
-    let mut sorted = Vec::new();
-    while !rest.is_empty() {
-        let is_next = |json: &&Value| {
-            let spec = read(json);
-            spec.dependencies().iter().all(|one| {
-                one.find(&spec, |name| {
-                    rest.iter().find(|other| other["Name"] == name)
-                })
-                .is_none()
-            })
-        };
-        sorted.push(rest.remove(rest.iter().position(is_next).unwrap_or(0)));
-    }
-    sorted
 }
 
 /// Only the machine that has a mirror mounted can save the data that a restore replaces.
@@ -394,137 +291,52 @@ pub(super) async fn discard(session: &Session, restores: &[Restore]) {
     }
 }
 
-async fn place(session: &mut Session, restore: &Restore) -> Result<(), CliError> {
-    let Machine { id, name, .. } = &restore.machine;
-    let slot = restore
-        .slots
-        .first()
-        .map(|(service, slot)| format!("{service}.{}", slot.unwrap_or(0)));
-    let placing = Job::Place {
-        slot: slot.unwrap_or_default(),
-        id: restore.id.clone(),
-        volumes: restore.volumes.clone(),
-    };
-    let aside: Option<String> = job(session, Some(id), &placing).await?;
-    let names = restore.names().join(",");
-    for (service, slot) in &restore.slots {
-        let Some(slot) = slot else { continue };
-        let target = Target::new("/shoal/v1/snapshots/restored")
-            .with("service", service)
-            .with("slot", slot);
-        let target = target
-            .with("node", id)
-            .with("volumes", &names)
-            .with("taken-at", restore.taken_at);
-        session.client.post(&target, None).await?;
-    }
-    let aside = aside.map(|snapshot| {
-        format!(
-            ". Its earlier data is kept as snapshot {}",
-            short_id(&snapshot)
-        )
-    });
-    session.out.note(&format!(
-        "Restored volume {} on {name}{}",
-        harmless(&names),
-        aside.unwrap_or_default()
-    ))
-}
-
-/// The specs of the services that must not run while the volumes are put in place: the writers, and the services that only
-/// read the volumes. A service that exists keeps its spec while it is stopped, in case the restore fails.
-async fn users(
-    session: &Session,
-    restores: &[Restore],
-    specs: &[Value],
-) -> Result<Vec<Value>, CliError> {
-    let slots = restores.iter().flat_map(|restore| &restore.slots);
-    let writers: Vec<&String> = slots.map(|(service, _)| service).collect();
-    let names: Vec<&str> = restores.iter().flat_map(Restore::names).collect();
-    let existing: Vec<Service> = session.client.get("/services?all=true").await?;
-    let existing = existing.iter().map(|service| service.spec.json());
-    let new = specs
-        .iter()
-        .filter(|spec| existing.clone().all(|other| other["Name"] != spec["Name"]));
-    let is_writer = |spec: &Value| writers.iter().any(|name| spec["Name"] == **name);
-    let mut users: Vec<Value> = new.filter(|spec| is_writer(spec)).cloned().collect();
-    for json in existing {
-        let spec: ServiceSpec = serde_json::from_value(json.clone()).unwrap_or_default();
-        let mut mounts = spec.container().mounts.iter();
-        let read = mounts.find(|mount| {
-            mount.is_local_volume() && mount.read_only && names.contains(&mount.source.as_str())
-        });
-        users.extend(
-            (is_writer(json) || (read.is_some() && !spec.mode.is_job())).then(|| json.clone()),
-        );
-    }
-    Ok(users)
-}
-
 fn replicas(spec: &Value) -> u64 {
     spec["Mode"]["Replicated"]["Replicas"].as_u64().unwrap_or(1)
 }
 
-/// Stops the services that use fetched volumes, and puts the volumes in place. `specs`: see [`start`].
-pub(super) async fn replace_volumes(
+/// Orders the cluster to put fetched volumes in place, and to give services these specs. Waits until that is done.
+pub(super) async fn put_in_place(
     session: &mut Session,
+    app: &App,
     restores: &[Restore],
     specs: &[Value],
 ) -> Result<(), CliError> {
-    let stopped = users(session, restores, specs).await?;
-    if !stopped.is_empty() {
-        session.out.note("Stopping the services that use the volumes. If this command is interrupted, type it again")?;
-    }
-    let placing = async {
-        let zones: Option<std::collections::BTreeSet<_>> =
-            restores.iter().map(|one| one.zone.clone()).collect();
-        stop_in(
-            session,
-            &stopped,
-            &Vec::from_iter(zones.unwrap_or_default()),
-            restores.iter().find_map(|one| one.backup.as_deref()),
-        )
-        .await?;
-        for restore in restores {
-            place(session, restore).await?;
-        }
-        Ok(())
+    let existing = services_of(session, None).await?;
+    let named = |spec: &Value| {
+        existing
+            .iter()
+            .find(|one| one.spec.name == spec::name(spec))
     };
-    let placed = placing.await;
-    if placed.is_err() {
-        discard(session, restores).await;
-    }
-    // Don't start the services after a failure: some of them would have old data or none.
-    placed.map_err(|error: CliError| CliError::failed(format!("{error}\nServices may be stopped now. Solve the problem, and type the same command again")))
-}
-
-/// Gives the services these specs, and starts the others that were stopped for the volumes.
-pub(super) async fn start(
-    session: &mut Session,
-    restores: &[Restore],
-    specs: &[Value],
-) -> Result<(), CliError> {
-    let stopped = Vec::from_iter(users(session, restores, specs).await?.iter().map(resumed));
-    let is_among =
-        |spec: &Value, specs: &[Value]| specs.iter().any(|other| other["Name"] == spec["Name"]);
-    let readers = stopped.iter().filter(|spec| !is_among(spec, specs));
-    let all = in_start_order(specs.iter().chain(readers).collect());
-    shoal_client::error::each(&all, async |spec: &&Value| {
-        let name = harmless(spec::name(spec));
-        session.out.note(&match replicas(spec) {
-            0 => {
-                format!("Service {name} has no replicas. To start it: shoal service scale {name}=1")
-            }
-            _ => format!("Starting service {name}"),
-        })?;
-        let before = service(session, spec::name(spec)).await?;
-        let written = put(session, spec).await?;
-        // Otherwise, a rollback would return to the spec without replicas.
-        if before.is_some_and(|one| resumed(one.spec.json()) != *one.spec.json()) {
-            put(session, spec).await?;
-        }
-        session.warn(&written)
-    })
+    let mut changes = Vec::from_iter(
+        specs
+            .iter()
+            .map(|spec| Change::put(named(spec), spec.clone(), None)),
+    );
+    let is_concerned = |spec: &ServiceSpec| {
+        restores.iter().any(|one| {
+            one.slots.iter().any(|(name, _)| *name == spec.name)
+                || one.names().iter().any(|name| is_mounted(spec, name))
+        })
+    };
+    let left_stopped = existing.iter().filter(|one| {
+        is_stopped(&one.spec)
+            && is_concerned(&one.spec)
+            && specs.iter().all(|spec| spec::name(spec) != one.spec.name)
+    });
+    changes.extend(left_stopped.map(|one| Change::put(Some(one), resumed(one.spec.json()), None)));
+    let mut options = AppOptions::of(OperationKind::Restore);
+    options.parts = restores.iter().map(Restore::part).collect();
+    options.zones = restores
+        .iter()
+        .map(|one| one.zone.clone())
+        .collect::<Option<_>>()
+        .unwrap_or_default();
+    app.order(
+        session,
+        AppRequest { changes, options },
+        WriteArgs::default(),
+    )
     .await
 }
 

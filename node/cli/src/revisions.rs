@@ -17,6 +17,7 @@ use shoal_client::{
 use shoal_scheduler::spec::FileKind;
 
 use crate::{file, format::words::harmless, session::Session};
+use shoal_scheduler::task::FileId;
 
 const FOLDER_LABEL: &str = "com.docker.stack.folder-";
 /// The label of a revision that no folder has deployed, or that was written into a further folder.
@@ -158,13 +159,13 @@ impl Revisions {
             .map(drop)
     }
 
-    /// Stores the next revision. `folder`: where this machine has its files.
+    /// Stores the next revision, and returns its secret. `folder`: where this machine has its files.
     pub(crate) async fn add(
         &self,
         session: &mut Session,
         files: &ProjectFiles,
         folder: Option<&Path>,
-    ) -> Result<(), CliError> {
+    ) -> Result<Option<FileId>, CliError> {
         let origin = folder.map_or_else(
             || format!("the stored files, on {}", host()),
             |folder| format!("{} on {}", folder.display(), host()),
@@ -188,7 +189,7 @@ impl Revisions {
         &self,
         session: &mut Session,
         revision: &str,
-    ) -> Result<(), CliError> {
+    ) -> Result<Option<FileId>, CliError> {
         match open(session, &self.project, Some(revision))
             .await?
             .filter(|_| self.newest().as_deref() != Some(revision))
@@ -202,7 +203,7 @@ impl Revisions {
                 )
                 .await
             }
-            None => Ok(()),
+            None => Ok(None),
         }
     }
 
@@ -212,7 +213,7 @@ impl Revisions {
         files: &ProjectFiles,
         mut labels: BTreeMap<String, String>,
         origin: String,
-    ) -> Result<(), CliError> {
+    ) -> Result<Option<FileId>, CliError> {
         let number = self
             .all
             .first()
@@ -229,24 +230,28 @@ impl Revisions {
             )
             .await?;
         session.warn(&written)?;
+        let versions = crate::app::record_of(session, &self.project)
+            .await?
+            .unwrap_or_default()
+            .versions;
+        let is_old = |revision: &Revision| {
+            revision.number <= number.saturating_sub(REVISIONS_KEPT)
+                && versions
+                    .iter()
+                    .all(|one| one.revision != Some(revision.to_string()))
+        };
         // Another command may have removed them. Otherwise the next one will.
-        let _ = self
-            .forget_until(session, number.saturating_sub(REVISIONS_KEPT))
-            .await;
-        Ok(())
+        let _ = self.forget(session, is_old).await;
+        Ok(written.id()?.parse().ok())
     }
 
-    /// Removes the revisions up to this number.
-    pub(crate) async fn forget_until(
+    /// Removes some revisions.
+    pub(crate) async fn forget(
         &self,
         session: &Session,
-        number: u64,
+        is_old: impl Fn(&Revision) -> bool,
     ) -> Result<(), CliError> {
-        for (_, secret) in self
-            .all
-            .iter()
-            .filter(|(revision, _)| revision.number <= number)
-        {
+        for (_, secret) in self.all.iter().filter(|(revision, _)| is_old(revision)) {
             session
                 .client
                 .delete(Target::new("/secrets").segment(&secret.id))

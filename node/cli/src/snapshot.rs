@@ -248,14 +248,6 @@ async fn create(
 }
 
 /// Makes snapshots of all data of some services.
-pub(crate) async fn make(
-    session: &mut Session,
-    services: Vec<String>,
-    purpose: Purpose,
-) -> Result<Vec<MadeSnapshot>, CliError> {
-    make_in(None, session, services, purpose).await
-}
-
 async fn make_in(
     zone: Option<String>,
     session: &mut Session,

@@ -162,6 +162,7 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
             json!(crate::mirrored::fitness::check_leaving(shared, volumes).await?)
         }
         DataJob::Accept { volume } => json!(shared.accept(&volume).await?),
+        DataJob::Fetched { volumes } => json!(restoring::fetched(shared, &volumes).await?),
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

@@ -8,6 +8,7 @@
 //! The receiver of a move collects the files in a volume with a temporary name, so no task can start with a partial copy. Only
 //! an exact copy gets the real name. A move never replaces data, except for a copy that an earlier move has left.
 
+mod app_jobs;
 mod backups;
 pub mod calls;
 mod care;
@@ -15,6 +16,7 @@ mod carrier;
 mod digest;
 mod disks;
 mod doing_jobs;
+mod drained;
 mod edits;
 mod examining;
 mod files;
@@ -49,6 +51,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+pub use app_jobs::AppJobs;
 pub use edits::EditedFiles;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
@@ -58,6 +61,7 @@ use shoal_api_types::{
 use shoal_membership::NodeId;
 use shoal_runtime::docker::{CopyMark, EngineClient, EngineRefusal, PauseGuard};
 use shoal_scheduler::{
+    app::Apps,
     order::Order,
     peer::{Input, Ticket, VolumeCopy},
     recovery::{DataOverview, Finding},
@@ -285,6 +289,21 @@ impl Storage {
         self.0.overview.subscribe()
     }
 
+    /// Takes the records of all apps.
+    pub fn set_apps(&self, apps: Arc<Apps>) {
+        self.0.images.apps.send_replace(apps);
+    }
+
+    /// Follows what was last set. The view is at least as new.
+    pub fn apps(&self) -> watch::Receiver<Arc<Apps>> {
+        self.0.images.apps.subscribe()
+    }
+
+    /// The images of the cluster.
+    pub fn images(&self) -> &ImageServer {
+        &self.0.images
+    }
+
     /// Starts jobs with snapshots. The copies of one slot among them share a pause. `inputs` gets the results.
     pub fn snapshots(&self, all: &[(Ticket, SnapshotJob)], inputs: &mpsc::Sender<Input>) {
         let is_copy = |job: &SnapshotJob| matches!(job.work, SnapshotWork::Take { .. });
@@ -392,6 +411,10 @@ const LOCKED: &str = "this cluster is locked, so its machines make only schedule
     other. To remove a volume, connect to its machine. For the rest, an admin must unlock the cluster";
 
 impl Shared {
+    fn apps(&self) -> Arc<Apps> {
+        self.images.apps.borrow().clone()
+    }
+
     fn me(&self) -> NodeId {
         self.view.borrow().this_node
     }

@@ -1,5 +1,5 @@
-//! Looks after the folders of this machine whose data is elsewhere: marks them, and asks for the data that a failure has
-//! driven away. The return is an ordinary move.
+//! Looks after the folders of this machine whose data is elsewhere: marks them, and asks for the data that a failure or a
+//! drain has driven away. The return is an ordinary move.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,6 +21,7 @@ use shoal_scheduler::{
 };
 use tokio::time::{Instant, sleep};
 
+use crate::drained::Drained;
 use crate::{Shared, Storage, files};
 
 const PACE: Duration = Duration::from_secs(2);
@@ -73,6 +74,7 @@ pub(crate) async fn run(storage: &Storage) {
         BTreeMap::new(),
     );
     let mut released = BTreeSet::new();
+    let mut drained = Drained::new(&shared.data_dir);
     loop {
         sleep(PACE).await;
         let (view, copied) = (
@@ -87,8 +89,8 @@ pub(crate) async fn run(storage: &Storage) {
         release_names(shared, &view, &mut released).await;
         attempts.retain(|name, _| copied.iter().any(|data| data.name == *name));
         for data in &copied {
-            let displaced =
-                Displaced::of(&view, data).filter(|_| shared.has_engine() && data.mirror.is_none());
+            let displaced = Displaced::of(&view, data, drained.follow(&view, data))
+                .filter(|_| shared.has_engine() && data.mirror.is_none());
             if attempts
                 .entry(data.name.clone())
                 .or_default()
@@ -150,24 +152,26 @@ fn notes(shared: &Shared, view: &ClusterView) -> BTreeMap<PathBuf, Option<String
 
 fn write_notes(notes: BTreeMap<PathBuf, Option<String>>) {
     for (folder, note) in notes {
-        if let Err(error) = outdated::set(&folder, note.as_deref()) {
+        // Without its disk, the note would be left in the bare mount point.
+        if let Err(error) = outdated::set(&folder, note.as_deref().filter(|_| folder.exists())) {
             tracing::warn!(folder = %folder.display(), %error, "can't mark whether a folder is outdated");
         }
     }
 }
 
-/// Data of an app that is protected as a whole, which was restored away from its folders on this machine.
+/// Data of an app that is protected as a whole, which was restored or drained away from its folders on this machine.
 struct Displaced {
     home: NodeId,
     folders: Vec<Folder>,
     /// In seconds since 1970.
-    restored_at: u64,
+    left_at: u64,
+    was_drained: bool,
     order: Order,
 }
 
 impl Displaced {
     /// `None`: it is no such data, or the cluster is not calm enough for a move.
-    fn of(view: &ClusterView, data: &CopiedData) -> Option<Self> {
+    fn of(view: &ClusterView, data: &CopiedData, drained_at: Option<u64>) -> Option<Self> {
         let (me, home) = (
             view.nodes.get(&view.this_node)?,
             view.nodes.get(&data.home.parse().ok()?)?,
@@ -195,7 +199,8 @@ impl Displaced {
         (is_own && is_calm && is_fit).then_some(Self {
             home: home.id,
             folders,
-            restored_at: first.restore?.restored_at.as_secs(),
+            left_at: drained_at.or(first.restore.map(|one| one.restored_at.as_secs()))?,
+            was_drained: drained_at.is_some(),
             order: Order::MoveVolume {
                 service: first.service,
                 slot: first.slot,
@@ -226,7 +231,7 @@ impl Displaced {
                 .await
                 .ok()?
                 != false;
-            if was_moved_away || is_chosen || changed_at > self.restored_at {
+            if ((was_moved_away || is_chosen) && !self.was_drained) || changed_at > self.left_at {
                 tracing::info!(folder = %folder.path, "data stays away from its folder, because a user has moved it or changed the folder");
                 return Some(false);
             }

@@ -13,6 +13,7 @@
 //! - `replication/`: makes the state of all nodes equal.
 //! - `members/`: which nodes belong to the cluster, and which of them are alive.
 //! - `orders/`: turns orders of users into writes.
+//! - `operating/`: takes the steps of apps' operations.
 //! - `planning/`: which node gets which slot, which secrets and which clients.
 //! - `leases/`: which singletons this node may run.
 //! - `running/`: the tasks of this node.
@@ -26,6 +27,7 @@
 //! (processes new writes and records), `exchange.rs` (questions, answers and rumours), and `reading.rs` and `fleet.rs` (methods for
 //! the drivers).
 
+mod apps;
 mod config;
 mod effect;
 mod exchange;
@@ -37,6 +39,7 @@ mod invariants;
 mod knowledge;
 mod leases;
 mod members;
+mod operating;
 mod orders;
 mod outbox;
 mod planning;
@@ -88,6 +91,7 @@ pub struct Peer {
     known: Knowledge,
     out: Outbox,
     running: Running,
+    operating: operating::Operating,
     sealing: Sealing,
     sync: Sync,
     calls: Calls,
@@ -182,6 +186,7 @@ impl Peer {
             known,
             out,
             running,
+            operating: Default::default(),
             sealing: Sealing::default(),
             sync: Sync::new(now.monotonic),
             calls: Calls::default(),

@@ -103,6 +103,8 @@ impl Peer {
         stopping::poll_stopping(&mut self.known, &mut self.out);
         self.running.poll(&mut self.known, &mut self.out);
         self.running.poll_singletons(&mut self.known, &mut self.out);
+        let due = self.operating.poll(&self.known, &mut self.out);
+        self.take_writes(due);
         self.leases
             .poll(&mut self.known, &mut self.out, &mut self.calls);
         self.out.poll_publishing(&mut self.known);
@@ -183,7 +185,14 @@ impl Peer {
             ),
             ("partitions", self.known.contact.partitions_deadline()),
             ("placing", placing::placing_deadline(&self.known)),
-            ("running", self.running.next_deadline(&self.known)),
+            (
+                "running",
+                self.running
+                    .next_deadline(&self.known)
+                    .into_iter()
+                    .chain(self.operating.deadline())
+                    .min(),
+            ),
             ("sealing", self.sealing.deadline()),
             ("publishing", self.out.publisher.deadline()),
             ("sync", self.sync.deadline()),

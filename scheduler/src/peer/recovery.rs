@@ -9,6 +9,10 @@ use crate::{
 impl Peer {
     /// Takes a finding about the data on this machine. The next input acts on it.
     pub fn report_finding(&mut self, finding: Finding) {
+        if self.running.copying.mends_volume(&finding) {
+            self.running
+                .withdraw_refusals(&mut self.known, &mut self.out);
+        }
         match finding {
             Finding::Image(name, status) => self.running.mirroring.note(name, *status),
             other => self.running.copying.note(other),

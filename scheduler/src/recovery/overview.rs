@@ -45,6 +45,9 @@ pub struct CopiedData {
     pub may_still_run: bool,
     /// Whether its tasks can't run until most voters are back, or replaced.
     pub lacks_voters: bool,
+    /// Whether another app uses it, too, so that it does not leave its home by itself.
+    #[serde(default)]
+    pub is_tied: bool,
     /// The time between two copies, if long pauses have made it longer than its setting.
     pub slowed_to: Option<Duration>,
     /// `None`: it is not mirrored.

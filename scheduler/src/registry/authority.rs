@@ -38,6 +38,7 @@ pub enum Subject {
 /// | `zone-data` | the node in its name. A demoted node's entries count only in its own zone | the homes and copies of that zone |
 /// | `eviction` | any member that is not demoted, since the evicted node is away. That node may remove it, too | the node is off the roster until it has fetched the state again |
 /// | `update` | any member that is not demoted, since all see the same tasks | it pauses, ends or rolls back an update |
+/// | `app` | any member that is not demoted, since any of them may finish an operation | in a locked cluster, it delays or drops an app's changes, and changes its history and the options of its next `up` |
 /// | `sealed` | any member that is not demoted, since no node can tell who can open the secret | nodes lose a secret's key, as if the secret were removed |
 /// | `voters` | any member that is not demoted, since any of them may replace voters | it grants leases alone, so singletons may run twice |
 /// | `member`, `token-use` | the member that admits a machine, unless demoted | machines of its choice, as with a token |

@@ -91,6 +91,8 @@ pub mod kind {
     pub const WITNESS: &str = "witness";
     /// The quota of a namespace. Name: the namespace.
     pub const QUOTA: &str = "quota";
+    /// The history of an app, and its operation: see [`crate::app`]. Name: that of its stack.
+    pub const APP: &str = "app";
     /// A volume home, a copy or finished runs of a service that runs in each zone, or a worker's report about data. It is never
     /// removed, and branches don't get those of other zones. Name: the zone, the kind and the name that the entry would have
     /// otherwise, and the id of the node that wrote it, with dots between them.

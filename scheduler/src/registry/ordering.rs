@@ -35,6 +35,12 @@ impl Unsigned {
         &self.writes
     }
 
+    /// Takes the last write out if it is of this kind, and no person has signed it.
+    pub(crate) fn take_last(&mut self, kind: &str) -> Option<Write> {
+        self.writes
+            .pop_if(|write| write.key.kind == kind && write.note.is_none())
+    }
+
     /// The bytes that the person signs.
     #[must_use]
     pub fn message(&self) -> Vec<u8> {

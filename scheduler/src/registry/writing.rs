@@ -51,7 +51,7 @@ impl Registry {
         }
     }
 
-    pub(super) fn sign_own(&mut self, write: Write) -> Arc<Signed> {
+    pub(crate) fn sign_own(&mut self, write: Write) -> Arc<Signed> {
         self.counter = write.dot();
         if write.subject() == Subject::Another {
             tracing::error!(key = %write.key, "this node makes a change that others will refuse: please report this bug");

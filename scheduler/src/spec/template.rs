@@ -5,6 +5,52 @@ use std::time::Duration;
 use super::{Placement, ServiceSpec};
 
 impl ServiceSpec {
+    /// The labels of a volume that only say how its copies are made. A running task does not depend on them.
+    pub const SCHEDULE_LABELS: [&'static str; 6] = [
+        "shoal.before",
+        "shoal.copies",
+        "shoal.every",
+        "shoal.limit",
+        "shoal.pause",
+        "shoal.pause_share",
+    ];
+
+    /// Like [`Self::template_hash`], without the [`Self::SCHEDULE_LABELS`]. An update that keeps it replaces no task.
+    #[must_use]
+    pub fn task_hash(&self) -> u64 {
+        self.without_volume_labels(&Self::SCHEDULE_LABELS)
+            .template_hash()
+            ^ u64::from(self.copies().is_some())
+    }
+
+    /// Whether two specs run the same program with the same settings. A restart makes no new version.
+    #[must_use]
+    pub fn is_same_version(&self, other: &Self) -> bool {
+        let version = |spec: &Self| {
+            let mut spec = spec.without_volume_labels(&["shoal.restore_after"]);
+            (spec.task_template.force_update, spec.endpoint_spec) = Default::default();
+            spec.task_template.runtime.clear();
+            spec.task_hash()
+        };
+        self.name == other.name && version(self) == version(other)
+    }
+
+    fn without_volume_labels(&self, labels: &[&str]) -> Self {
+        let mut spec = self.clone();
+        for options in spec
+            .task_template
+            .container_spec
+            .mounts
+            .iter_mut()
+            .flat_map(|mount| &mut mount.volume_options)
+        {
+            options
+                .labels
+                .retain(|label, _| !labels.contains(&label.as_str()));
+        }
+        spec
+    }
+
     /// A fingerprint of the parts whose change replaces the tasks (Swarm's `IsTaskDirty`): the published ports, and the
     /// task template without its placement and restart policy. So a change of labels or replicas restarts no task.
     /// Neither does a change of constraints, if the tasks' nodes still meet them. The only labels that count are those

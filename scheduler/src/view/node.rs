@@ -136,7 +136,7 @@ const fn is_zero(number: &u32) -> bool {
 
 impl NodeFacts {
     /// The [level of features](Self::feature_level) of this program.
-    pub const FEATURE_LEVEL: u32 = 5;
+    pub const FEATURE_LEVEL: u32 = 6;
 
     /// Whether the node's program is known to lack a level of features. A new member tells its facts only a moment after
     /// it has joined.

@@ -25,6 +25,8 @@ struct Version {
     writes: Vec<TaskId>,
     /// When the volume came to this machine. If that was because of a lost entry: when it came to the one before.
     since: Duration,
+    /// Since when the data has only grown.
+    began_at: Duration,
     /// Whether this machine has created the volume.
     is_first: bool,
     /// The node that has restored an older copy in its place.
@@ -200,6 +202,7 @@ impl Data {
                     writes: left.writes.clone(),
                     since: world.now(),
                     is_first: false,
+                    began_at: last.began_at,
                     restorer: None,
                 };
             }
@@ -215,11 +218,23 @@ impl Data {
         for (index, machine) in world.machines.iter().enumerate() {
             let is_cut = (0..world.machines.len())
                 .any(|other| world.links.is_cut(index, other) || world.links.is_cut(other, index));
+            let others = world
+                .machines
+                .iter()
+                .filter(|one| one.id() != machine.id())
+                .flat_map(|one| &one.peer);
+            let is_drowned = is_lossy
+                && others
+                    .clone()
+                    .filter(|peer| !peer.sees_alive(&machine.id()))
+                    .count()
+                    * 2
+                    >= others.count();
             let lacks_relay = machine.is_behind_nat && !world.machines[0].has_agent();
             if !machine.has_agent()
                 || machine.frozen_until > world.now()
                 || is_cut
-                || is_lossy
+                || is_drowned
                 || lacks_relay
             {
                 self.missed_at.insert(index, world.now());
@@ -248,6 +263,11 @@ impl Data {
             .map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
                 last.is_first
             });
+        let began_at = self
+            .latest
+            .get(&key)
+            .filter(|last| writes.starts_with(&last.writes))
+            .map_or(world.now(), |last| last.began_at);
         let is_erased = self
             .latest
             .get(&key)
@@ -260,6 +280,7 @@ impl Data {
                 machine,
                 node: own.id(),
                 writes: writes.clone(),
+                began_at,
                 since,
                 is_first,
                 restorer: None,
@@ -280,6 +301,15 @@ impl Data {
             return Ok(());
         }
         let audit = &world.audit;
+        // A user has asked for this data. What it replaces must be kept all the same.
+        if !is_second
+            && audit.chosen.iter().any(|(name, chosen, at)| {
+                name == volume && writes.starts_with(chosen) && *at >= last.began_at
+            })
+        {
+            self.replaced.push((volume.to_owned(), last));
+            return Ok(());
+        }
         let was_missed = self
             .missed_at
             .get(&last.machine)
@@ -289,9 +319,13 @@ impl Data {
             && was_missed
             && !is_second
             && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);
-        let is_forgotten = [machine, last.machine]
-            .iter()
-            .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
+        // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
+        let is_unseen = !task.spec.needs_lease()
+            && (!other.has_agent() || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
+        let is_forgotten = (!is_second || is_unseen)
+            && [machine, last.machine]
+                .iter()
+                .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
         let is_rescued = |one: usize| self.rescued.contains(&(one, volume.to_owned()));
         let is_race = (is_first || is_rescued(machine))
             && (last.is_first || is_rescued(last.machine))

@@ -26,6 +26,7 @@ mod limits;
 mod lives;
 mod mirrored;
 mod once;
+mod operations;
 mod own_secrets;
 mod placement;
 mod quiet;
@@ -135,6 +136,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(invariants::Invariants),
         Box::new(lives::Lives::default()),
         Box::new(placement::SamePlan),
+        Box::new(operations::Operations),
         Box::new(once::Once::default()),
         Box::new(jobs::Jobs),
         Box::new(own_secrets::OwnSecrets::default()),

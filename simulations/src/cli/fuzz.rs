@@ -53,6 +53,15 @@ pub(crate) struct FuzzArgs {
     /// `false-death,old-writes`
     #[arg(long, value_name = "LIES", default_value = "none")]
     lies: Lies,
+    /// Fail if more runs need an exemption, such as `home-gone=12,no-majority=3`. Those that are not named have 0
+    #[arg(long, value_name = "NAME=RUNS", value_delimiter = ',', value_parser = ceiling)]
+    ceilings: Vec<(String, u64)>,
+}
+
+fn ceiling(text: &str) -> Result<(String, u64), &'static str> {
+    text.split_once('=')
+        .and_then(|(name, runs)| Some((name.to_owned(), runs.parse().ok()?)))
+        .ok_or("expected NAME=RUNS, such as home-gone=12")
 }
 
 /// The results of all seeds together.
@@ -65,8 +74,10 @@ struct Total {
     virtual_time: Duration,
     faults: BTreeMap<&'static str, u64>,
     lies: BTreeMap<&'static str, u64>,
-    /// The number of runs with each feature, drill and exemption.
+    /// The number of runs with each feature and drill.
     covered: BTreeMap<String, u64>,
+    /// The number of runs that have needed each exemption.
+    exemptions: BTreeMap<&'static str, u64>,
     marks: Reached,
 }
 
@@ -127,7 +138,11 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
             }
         }
     });
-    conclude(total.into_inner().unwrap_or_default(), started)
+    conclude(
+        total.into_inner().unwrap_or_default(),
+        started,
+        &args.ceilings,
+    )
 }
 
 fn processors() -> usize {
@@ -152,17 +167,13 @@ fn add(
     total.marks.add(reached);
     let features = features
         .iter()
-        .map(|one| (format!("feature {one:?}").to_lowercase(), true));
-    let drills = explored
-        .drills
-        .keys()
-        .map(|name| (format!("drill {name}"), true));
-    let exemptions = explored
-        .exemptions
-        .iter()
-        .map(|(name, is_used)| (format!("exemption {name}"), *is_used));
-    for (name, occurs) in features.chain(drills).chain(exemptions) {
-        *total.covered.entry(name).or_default() += u64::from(occurs);
+        .map(|one| format!("feature {one:?}").to_lowercase());
+    let drills = explored.drills.keys().map(|name| format!("drill {name}"));
+    for name in features.chain(drills) {
+        *total.covered.entry(name).or_default() += 1;
+    }
+    for (name, is_used) in explored.exemptions {
+        *total.exemptions.entry(name).or_default() += u64::from(is_used);
     }
     let report = explored.report;
     total.seeds += 1;
@@ -223,7 +234,7 @@ fn show_progress(
     ));
 }
 
-fn conclude(total: Total, started: Instant) -> ExitCode {
+fn conclude(total: Total, started: Instant, ceilings: &[(String, u64)]) -> ExitCode {
     let wall = started.elapsed().as_secs_f64();
     let virtual_s = total.virtual_time.as_secs_f64();
     for (fault, count) in &total.faults {
@@ -234,6 +245,21 @@ fn conclude(total: Total, started: Instant) -> ExitCode {
     }
     for (name, runs) in &total.covered {
         say(&format!("{name}: in {runs} of {} runs", total.seeds));
+    }
+    let mut is_too_lenient = false;
+    for (name, runs) in &total.exemptions {
+        say(&format!(
+            "exemption {name}: in {runs} of {} runs",
+            total.seeds
+        ));
+        let ceiling = ceilings
+            .iter()
+            .find(|one| one.0 == *name)
+            .map_or(0, |one| one.1);
+        if !ceilings.is_empty() && *runs > ceiling {
+            say(&format!("  FAILED: its ceiling is {ceiling}"));
+            is_too_lenient = true;
+        }
     }
     for (mark, runs) in MARKS.iter().zip(total.marks.runs) {
         say(&format!(
@@ -250,7 +276,7 @@ fn conclude(total: Total, started: Instant) -> ExitCode {
         total.seeds, total.failed_count, total.events
     ));
     match total.failed_count {
-        0 => ExitCode::SUCCESS,
+        0 if !is_too_lenient => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
     }
 }

@@ -37,6 +37,7 @@ impl Run<'_> {
                 by = by + 1,
                 "a person promotes a third manager"
             );
+            self.world.audit.exempts(Exemption::Promotion, true);
             let order = change_role(known, NodeSpec::MANAGER);
             self.world.order(by, order);
         }

@@ -43,6 +43,9 @@ impl Run<'_> {
         if self.has(Feature::Breaks) {
             self.cut_home_off(&mut rng)?;
         }
+        if self.has(Feature::Projects) {
+            self.interrupt_operation(&mut rng)?;
+        }
         (self.world.runtime, self.world.audit.drill) = (runtime, None);
         Ok(())
     }
@@ -69,7 +72,9 @@ impl Run<'_> {
     }
 
     fn drill(&mut self, rng: &mut ChaCha8Rng) -> Result<(), Violation> {
-        let faults = [&[Fault::PowerCut; 2], &Fault::of(&self.features)[..]].concat();
+        let mut faults = [&[Fault::PowerCut; 2], &Fault::of(&self.features)[..]].concat();
+        // A reboot does not last.
+        faults.retain(|fault| *fault != Fault::Reboot);
         let fault = *faults.choose(rng).expect("there are power cuts");
         let world = &mut self.world;
         // Machines behind NATs meet only through the others, unless they share a zone.

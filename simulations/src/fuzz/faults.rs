@@ -71,6 +71,8 @@ pub(super) enum Fault {
     DeadEngine,
     /// A disk is full, and the agent notices that.
     SickDisk,
+    /// A machine shuts down in order, and says that it reboots.
+    Reboot,
 }
 
 /// What a fault did, as far as the rules have to know.
@@ -122,6 +124,7 @@ impl Fault {
             (Feature::Zones, Self::DeadUplink),
             (Feature::Sickness, Self::DeadEngine),
             (Feature::Sickness, Self::SickDisk),
+            (Feature::Projects, Self::Reboot),
         ];
         all.into_iter()
             .filter(|(feature, _)| features.contains(feature))
@@ -132,6 +135,7 @@ impl Fault {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Blackout => "blackout",
+            Self::Reboot => "reboot",
             Self::DeadSwitch => "dead-switch",
             Self::DeadUplink => "dead-uplink",
             Self::DeadEngine => "dead-engine",

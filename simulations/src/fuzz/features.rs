@@ -49,6 +49,8 @@ pub enum Feature {
     Dependencies,
     /// A machine with data loses its network for a while, before the random faults begin.
     Breaks,
+    /// Two apps as `compose up --copies 2` deploys them. Users update, undo, restore and remove them, and machines reboot.
+    Projects,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -97,6 +99,7 @@ impl Feature {
         );
         all.extend(rng.random_bool(0.3).then_some(Self::Dependencies));
         all.extend((all.contains(&Self::Copies) && rng.random_bool(0.3)).then_some(Self::Breaks));
+        all.extend((!case.lies.is_any() && rng.random_bool(0.25)).then_some(Self::Projects));
         all
     }
 }

@@ -16,6 +16,7 @@ mod minimise;
 mod orders;
 mod outages;
 mod owners;
+mod projects;
 mod roles;
 mod script;
 mod shapes;

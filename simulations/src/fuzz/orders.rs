@@ -60,6 +60,13 @@ impl Orders {
         // With a hostile member, give no role orders: some node must be able to remove it. If a node is demoted before
         // others have heard of its admissions, the machines that it admitted stay outside until they join again.
         let may_demote = world.hacked_machine().is_none() && world.admissions_are_known();
+        if features.contains(&Feature::Projects)
+            && rng.random_bool(0.4)
+            && super::projects::order_any(world, index, rng)
+        {
+            self.given += 1;
+            return true;
+        }
         let Some(peer) = &mut world.machines[index].peer else {
             return false;
         };

@@ -40,6 +40,15 @@ impl Run<'_> {
     pub(super) fn hit(&mut self, fault: Fault, machine: usize) {
         let zone = zone_of(&self.world, machine);
         match fault {
+            Fault::Reboot => {
+                self.world.machines[machine]
+                    .peer
+                    .iter_mut()
+                    .for_each(|peer| {
+                        peer.report_finding(shoal_scheduler::recovery::Finding::Reboots)
+                    });
+                self.world.leave(machine);
+            }
             Fault::DeadEngine => self.world.set_engine(machine, false),
             Fault::SickDisk => self.world.set_disk_sick(machine, true),
             Fault::DeadUplink => isolate(&mut self.world, &zone),

@@ -8,6 +8,7 @@ use super::{
     Feature, Run,
     disputes::{left_behind, lone_rebel},
 };
+use crate::audit::Exemption;
 use crate::{World, checkers::Happening};
 
 const EVERY: Duration = Duration::from_secs(30);
@@ -30,13 +31,20 @@ impl Run<'_> {
                 machine = machine + 1,
                 "a person resets a machine that is no member"
             );
+            self.world.audit.exempts(Exemption::Reset, true);
             self.world.wipe(machine);
             self.inform_checkers(&Happening::DiskLost { machine });
         }
+        self.cancel_hopeless_operations();
         // Only volumes and the voters of zones wait for such a node.
-        if ![Feature::Zones, Feature::Copies, Feature::Volumes]
-            .into_iter()
-            .any(|one| self.has(one))
+        if ![
+            Feature::Zones,
+            Feature::Copies,
+            Feature::Volumes,
+            Feature::Projects,
+        ]
+        .into_iter()
+        .any(|one| self.has(one))
         {
             return;
         }
@@ -56,6 +64,7 @@ impl Run<'_> {
             roster.filter(|node| world.former_ids.contains_key(node) && world.registries_agree()),
         ) {
             tracing::info!(%node, "a person removes a node whose machine was wiped");
+            world.audit.exempts(Exemption::Removal, true);
             world.order(by, Order::RemoveNode { node, force: true });
         }
     }

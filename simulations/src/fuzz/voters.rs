@@ -8,6 +8,7 @@ use std::time::Duration;
 use shoal_scheduler::{order::Order, peer::Peer};
 
 use super::Run;
+use crate::audit::Exemption;
 
 /// The person waits for this long, because voters that only restart or reconnect are not gone.
 const GONE_FOR: Duration = Duration::from_secs(60);
@@ -42,6 +43,7 @@ impl Run<'_> {
             return;
         };
         tracing::info!(machine = by + 1, "a person starts new voters");
+        self.world.audit.exempts(Exemption::NewVoters, true);
         self.world.order(*by, Order::StartVoters { force: true });
         self.voters_seen_at = now;
     }

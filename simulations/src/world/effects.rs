@@ -25,6 +25,7 @@ impl World {
         {
             self.effect(index, effect);
         }
+        self.begin_app_jobs(index);
         self.plan_mirrors(index);
         let deadline = self.machines[index]
             .peer

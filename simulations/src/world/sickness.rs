@@ -10,7 +10,7 @@ use super::World;
 
 impl World {
     /// Gives a machine a working container engine, or kills that with its containers. This outlasts a reboot.
-    pub(crate) fn set_engine(&mut self, index: usize, works: bool) {
+    pub fn set_engine(&mut self, index: usize, works: bool) {
         let machine = &mut self.machines[index];
         let mut facts = machine.facts(index);
         facts.runtimes.retain(|one| one != "docker");

@@ -60,7 +60,7 @@ impl World {
             .collect()
     }
 
-    fn store_snapshot(
+    pub(super) fn store_snapshot(
         &mut self,
         index: usize,
         data: BTreeMap<String, Contents>,
@@ -123,7 +123,7 @@ impl World {
         Ok(self.machines[index].set_aside.clone())
     }
 
-    fn restore(
+    pub(super) fn restore(
         &mut self,
         index: usize,
         job: &SnapshotJob,

@@ -108,6 +108,7 @@ impl World {
             EventKind::Runtime(task, state) => self.task_changes(event.machine, task, state),
             EventKind::Prepared(task, state) => self.task_is_prepared(event.machine, task, state),
             EventKind::Snapshot(ticket, job) => self.finish_snapshot(event.machine, ticket, &job),
+            EventKind::AppJob(ticket) => self.finish_app_job(event.machine, ticket),
             EventKind::Mirrors => self.supervise_mirrors(event.machine),
             EventKind::Copied(copy) => self.finish_copy(event.machine, &copy),
             EventKind::Welcome(welcome) => self.admitted(event.machine, *welcome),

@@ -66,6 +66,7 @@ fn without_mirror(case: &Case) -> Vec<Feature> {
                 Feature::TwoVolumes,
                 Feature::Dependencies,
                 Feature::Breaks,
+                Feature::Projects,
             ]
             .contains(one)
         })
@@ -81,14 +82,22 @@ fn passes_without_mirror(case: &Case) {
 
 fn passes_with_one_volume(seed: u64) {
     let mut features = Feature::drawn(&Case::of(seed));
-    features
-        .retain(|one| ![Feature::TwoVolumes, Feature::Dependencies, Feature::Breaks].contains(one));
+    features.retain(|one| {
+        ![
+            Feature::TwoVolumes,
+            Feature::Dependencies,
+            Feature::Breaks,
+            Feature::Projects,
+        ]
+        .contains(one)
+    });
     passes_with(seed, &features);
 }
 
 fn passes_with_two_volumes(seed: u64) {
     let mut features = Feature::drawn(&Case::of(seed));
-    features.retain(|one| ![Feature::Dependencies, Feature::Breaks].contains(one));
+    features
+        .retain(|one| ![Feature::Dependencies, Feature::Breaks, Feature::Projects].contains(one));
     assert_eq!(
         fuzz::explore(&Case::of(seed), &features).report.violation,
         None

@@ -2,6 +2,7 @@
 
 mod breaks;
 mod mirrors;
+mod operations;
 mod outages;
 mod projects;
 

@@ -70,8 +70,7 @@ impl Changed {
 
     fn update(&mut self, id: ServiceId, spec: Arc<ServiceSpec>) {
         let known = self.input.services.get(&id);
-        let has_new_template =
-            known.is_none_or(|known| known.template_hash() != spec.template_hash());
+        let has_new_template = known.is_none_or(|known| known.task_hash() != spec.task_hash());
         // A job runs again only if its template or its runs change.
         let runs = |spec: &ServiceSpec| (spec.mode.slots(), spec.mode.completions());
         let has_new_runs =

@@ -27,6 +27,9 @@ impl Owner {
         }
 
         self.storage.follow_duties(self.peer.duties());
+        self.waiting
+            .app_jobs
+            .follow(&self.storage, self.peer.app_jobs());
         self.storage
             .snapshots(&std::mem::take(&mut self.waiting.snapshots), &self.inputs);
     }

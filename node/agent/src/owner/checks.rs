@@ -63,6 +63,7 @@ impl Owner {
         self.floating.follow(&self.peer);
         self.storage.set_overview(self.peer.data_overview());
         self.view.send_replace(view);
+        self.storage.set_apps(self.peer.apps().clone());
         // After the view, because callers that waited for the state read the view next.
         let now = self.state_now();
         self.state

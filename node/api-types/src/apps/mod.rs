@@ -3,6 +3,7 @@
 pub mod edit;
 pub mod outdated;
 pub mod project;
+pub mod request;
 pub mod stopped;
 
 use shoal_scheduler::{
@@ -14,6 +15,8 @@ use shoal_scheduler::{
 pub const AUTO_REMOVE_LABEL: &str = "com.docker.stack.auto-remove";
 /// Docker Compose's label with the name of the project.
 pub const PROJECT_LABEL: &str = "com.docker.compose.project";
+/// Docker Compose's containers have this ending while the tasks have their names.
+pub const PARKED_ENDING: &str = ".before-shoal";
 /// Docker Compose's label with the name of the service.
 pub const SERVICE_LABEL: &str = "com.docker.compose.service";
 /// The label of a secret with an address for notifications. Its value is the host.

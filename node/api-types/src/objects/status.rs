@@ -27,6 +27,8 @@ objects! {
         protection: String,
         /// Whether all its data would outlive a disk.
         is_protected: bool,
+/// What its operation does now. Empty: it has none.
+operation: String,
         /// The newest revision of its files. Empty: the cluster has none.
         revision: String,
         warnings: Vec<String>,

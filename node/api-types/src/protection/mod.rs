@@ -11,7 +11,7 @@ pub use self::{
     left_out::{KEEP_ADVICE, LeftOut, left_out, unkept_folders, unnamed_volumes},
     report::{Check, DataState, LastBackup, Report, Saved},
     schedule::{ScheduleState, schedule_secret},
-    status::{CopyStatus, Protection, VolumeStatus},
+    status::{CopyStatus, Protection, VolumeStatus, copies_possible},
 };
 
 /// The label of a service with the number of copies that its stack has asked for. Its image gets as many.

@@ -228,7 +228,9 @@ impl Known<'_> {
                 self.view.slot_on(service.id, slot, node)
             },
             node: self.name_of(&node),
-            copies_wanted: settings.map_or(0, |settings| settings.count),
+            copies_wanted: settings.map_or(0, |settings| {
+                copies_possible(self.view, &service.spec, node).min(settings.count)
+            }),
             copies,
             is_unchanged: is_unchanged && troubles.is_empty() && !self.is_down(&node),
             trouble: (!troubles.is_empty()).then(|| troubles.join("; ")),
@@ -269,4 +271,24 @@ impl Known<'_> {
             });
         volumes.collect()
     }
+}
+
+/// How many other machines could keep a copy of a home's data, whether or not they are up. Data always needs one.
+pub fn copies_possible(
+    view: &ClusterView,
+    spec: &shoal_scheduler::spec::ServiceSpec,
+    home: NodeId,
+) -> usize {
+    let others = view
+        .nodes
+        .values()
+        .filter(|node| node.id != home && !node.has_left);
+    let keepers = others.filter(|node| {
+        if spec.is_per_zone() {
+            node.spec.zone() == view.zone_of(home)
+        } else {
+            !node.is_demoted
+        }
+    });
+    keepers.count().max(1)
 }

@@ -65,19 +65,7 @@ pub(crate) async fn carry_out(
         return send(handle, Command::Order(order), concern.0).await;
     };
     let view = handle.view.borrow().clone();
-    if let Some(network) = person.network_before(&view, &order) {
-        match send_signed(
-            handle,
-            person,
-            Command::Order(person.order(&view, network)),
-            concern.0,
-        )
-        .await
-        {
-            Ok(_) | Err(ApiError::Order(OrderError::NetworkTaken(_))) => {}
-            Err(error) => return Err(error),
-        }
-    }
+    provide_network(handle, person, &order, concern.0).await?;
     let mut receipt = send_signed(
         handle,
         person,
@@ -90,6 +78,25 @@ pub(crate) async fn carry_out(
         .iter_mut()
         .for_each(|warning| *warning = person.shown_text(warning));
     Ok(receipt)
+}
+
+/// Creates the main network of a person's namespace, if an order needs it.
+pub(crate) async fn provide_network(
+    handle: &AgentHandle,
+    person: &Person,
+    order: &Order,
+    concern: Option<WriteConcern>,
+) -> Result<(), ApiError> {
+    let view = person.namespace().map(|_| handle.view.borrow().clone());
+    let Some(network) =
+        view.and_then(|view| Some(person.order(&view, person.network_before(&view, order)?)))
+    else {
+        return Ok(());
+    };
+    match send_signed(handle, person, Command::Order(network), concern).await {
+        Ok(_) | Err(ApiError::Order(OrderError::NetworkTaken(_))) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Like [`carry_out`], for a command that names no object of a namespace.

@@ -57,7 +57,7 @@ impl Person {
         Order::By(self.id, Box::new(self.with_full_names(view, order)))
     }
 
-    fn with_full_names(&self, view: &ClusterView, mut order: Order) -> Order {
+    pub(crate) fn with_full_names(&self, view: &ClusterView, mut order: Order) -> Order {
         let Some(renaming) = self.namespace().map(Renaming::ToFull) else {
             return order;
         };

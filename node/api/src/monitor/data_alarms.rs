@@ -76,10 +76,17 @@ impl DataAlarms {
                 .nodes
                 .get(&home)
                 .is_none_or(|node| node.status != NodeStatus::Ready);
-            let is_short = service
-                .spec
-                .copies()
-                .is_some_and(|settings| is_silent || copies.kept.len() < settings.count);
+            let is_short = service.spec.copies().is_some_and(|settings| {
+                is_silent
+                    || copies.kept.len()
+                        < settings
+                            .count
+                            .min(shoal_api_types::protection::copies_possible(
+                                view,
+                                &service.spec,
+                                home,
+                            ))
+            });
             unknown.extend(is_short.then_some(Subject::Copies(slot)));
         }
         for (subject, text) in before

@@ -266,7 +266,13 @@ pub(super) async fn remove(
     }
     let (network, name) = match lookup::network(&view, &id, Purpose::Write) {
         Ok(network) => (network.id, &network.spec.name),
-        Err(ApiError::NotFound { .. }) => return engine_proxy::forward(&handle, request).await,
+        Err(ApiError::NotFound { .. }) => {
+            // The operation of an app may have just removed it.
+            if let Ok(network) = id.parse() {
+                handle.engine.free_network(network).await;
+            }
+            return engine_proxy::forward(&handle, request).await;
+        }
         Err(error) => return Err(error),
     };
     // Containers on other nodes are not known here. They keep their engine's part of the network until they end.

@@ -125,10 +125,13 @@ fn need_of_shoal(method: &str, parts: &[&str]) -> Need {
         (
             "GET",
             [
-                "why" | "status" | "recovery" | "sites" | "traffic" | "failures",
+                "apps" | "why" | "status" | "recovery" | "sites" | "traffic" | "failures",
                 ..,
             ],
         ) => Need::Rule(Verb::Read, Kind::Services),
+        ("POST", ["apps", _]) | ("DELETE", ["apps", _, "operation"]) => {
+            Need::Rule(Verb::Write, Kind::Services)
+        }
         ("GET", ["health", _]) => Need::Rule(Verb::Logs, Kind::Services),
         ("GET", ["volumes" | "protection"]) => Need::Rule(Verb::Read, Kind::Volumes),
         ("POST", ["check" | "plan" | "keep"] | ["projects", _, "open"]) => {

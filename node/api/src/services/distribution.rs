@@ -28,6 +28,7 @@ const REGISTRY_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// `GET /distribution/{name}/json`; a name may have slashes. With `prefer-local=true`, the registry is asked only if the
 /// cluster lacks the image. With `volumes=true`, the answer only lists the volumes that the cluster's image declares.
+/// With `app=NAME`, the versions that this app has run count, too.
 pub(crate) async fn inspect(
     State(handle): State<AgentHandle>,
     Path(rest): Path<String>,
@@ -51,9 +52,18 @@ pub(crate) async fn inspect(
         });
     }
     let prefers_local = parameters.flag("prefer-local");
-    let resolved = match image.contains('/') && !prefers_local {
-        true => None,
-        false => Some(handle.others.resolve_image(image, namespace).await),
+    let app = parameters
+        .non_empty("app")
+        .map(|app| crate::apps::records::full_name(&handle, app));
+    let resolved = match app.zip(handle.volumes.storage()) {
+        _ if image.contains('/') && !prefers_local => None,
+        Some((app, storage)) => Some(
+            storage
+                .images()
+                .resolve_for(Some(&app), image, namespace)
+                .await,
+        ),
+        None => Some(handle.others.resolve_image(image, namespace).await),
     };
     if let Some(Some(built)) = &resolved
         && (built.is_built || prefers_local)

@@ -40,15 +40,7 @@ pub(crate) async fn create(
     RegistryAuth(auth): RegistryAuth,
     JsonText(spec_json): JsonText,
 ) -> Result<Response, ApiError> {
-    check_shape(&spec_json)?;
-    let spec_json = with_name(&spec_json).unwrap_or(spec_json);
-    let stored = to_store(&handle.view.borrow(), None, &spec_json);
-    let spec_json = keeping::expanded(&handle, stored.unwrap_or(spec_json)).await?;
-    let warnings = keeping::warnings(&handle, &spec_json).await;
-    // The agent says what is wrong with a spec that can't be read.
-    if let Ok(spec) = serde_json::from_str(&spec_json) {
-        compose_data::check(&handle, &spec).await?;
-    }
+    let (spec_json, warnings) = first_spec(&handle, spec_json).await?;
     let mut receipt = carry_out(&handle, Order::CreateService { spec_json }, concern).await?;
     receipt.warnings.extend(warnings);
     if let Ok(id) = receipt.id.parse::<ServiceId>() {
@@ -89,10 +81,7 @@ pub(crate) async fn update(
     let service = lookup::service_id(&handle, &id, Purpose::Write)?;
     let (spec_json, warnings) = match spec_json {
         Some(text) => {
-            let (text, warning) = kept(&handle, service, text);
-            let text = keeping::expanded(&handle, text).await?;
-            let mut warnings = keeping::warnings(&handle, &text).await;
-            warnings.extend(warning);
+            let (text, warnings) = next_spec(&handle, service, text).await?;
             (Some(text), warnings)
         }
         None => (None, Vec::new()),
@@ -130,6 +119,36 @@ pub(crate) async fn update(
     let warnings = Some(&receipt.warnings).filter(|warnings| !warnings.is_empty());
     let answer = body::json(&json!({ "Warnings": warnings }))?;
     Ok((receipt_headers(&receipt), answer).into_response())
+}
+
+/// The text to store for a new service, and warnings.
+pub(crate) async fn first_spec(
+    handle: &AgentHandle,
+    sent: String,
+) -> Result<(String, Vec<String>), ApiError> {
+    check_shape(&sent)?;
+    let spec_json = with_name(&sent).unwrap_or(sent);
+    let stored = to_store(&handle.view.borrow(), None, &spec_json);
+    let spec_json = keeping::expanded(handle, stored.unwrap_or(spec_json)).await?;
+    let warnings = keeping::warnings(handle, &spec_json).await;
+    // The agent says what is wrong with a spec that can't be read.
+    if let Ok(spec) = serde_json::from_str(&spec_json) {
+        compose_data::check(handle, &spec).await?;
+    }
+    Ok((spec_json, warnings))
+}
+
+/// The same for an update.
+pub(crate) async fn next_spec(
+    handle: &AgentHandle,
+    service: ServiceId,
+    sent: String,
+) -> Result<(String, Vec<String>), ApiError> {
+    let (text, warning) = kept(handle, service, sent);
+    let text = keeping::expanded(handle, text).await?;
+    let mut warnings = keeping::warnings(handle, &text).await;
+    warnings.extend(warning);
+    Ok((text, warnings))
 }
 
 fn has_conflicts(handle: &AgentHandle, service: ServiceId) -> bool {

@@ -257,7 +257,6 @@ pub(super) async fn restores(
             id,
             taken_at: contents.taken_at,
             zone: None,
-            backup: None,
         });
     }
     Ok(restores)

@@ -1,12 +1,12 @@
 //! `shoal backup restore` and `verify`: restore all of a backup or some services, or rehearse that.
 //!
-//! A restore checks its orders and fetches all data before its first change. While it makes the changes, configs mark
-//! how far it has come, so that the same command can go on after an interruption.
+//! A restore checks its orders and fetches all data before its first change. The cluster then places the data and
+//! starts the services. A config marks the restore, so that after an interruption the same command can do the rest.
 
 mod zone;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 use shoal_api_types::objects::{Me, spec};
 use shoal_api_types::{contents::Contents, jobs::Job, repository::Repository};
 use shoal_client::{error::CliError, query::Target};
@@ -16,12 +16,15 @@ use super::zones::{self, RateArgs};
 use super::{choosing, objects::Objects, repository::RepositoryArgs, settings};
 use crate::zone::ZoneArgs;
 use crate::{
-    file,
+    app::App,
+    compose, file,
     format::words::harmless,
     plan, restoring,
     restoring::{Machine, Restore, job},
     session::Session,
 };
+use shoal_api_types::objects::File;
+use shoal_scheduler::app::Ending;
 
 /// Options of `backup restore`.
 #[derive(Args, Debug)]
@@ -128,42 +131,58 @@ impl Checked {
     }
 }
 
-/// A config that says that a restore has reached a step.
+/// The config that marks a restore as unfinished. Its operation is named after the config's id.
 struct Mark {
     name: String,
-    is_set: bool,
+    id: Option<String>,
 }
 
 impl Mark {
-    async fn find(
-        session: &Session,
-        backup: &str,
-        args: &RestoreArgs,
-        step: &str,
-    ) -> Result<Self, CliError> {
+    async fn find(session: &Session, backup: &str, args: &RestoreArgs) -> Result<Self, CliError> {
         let options = blake3::hash(json!([args.services, args.node]).to_string().as_bytes());
-        let name = format!("restore-{backup}-{:.4}-{step}", options.to_hex().as_str());
-        let found: Option<Value> = session
+        let name = format!("restore-{backup}-{:.4}-begun", options.to_hex().as_str());
+        let found: Option<File> = session
             .client
             .find(Target::new("/configs").segment(&name))
             .await?;
         Ok(Self {
             name,
-            is_set: found.is_some(),
+            id: found.map(|config| config.id),
         })
     }
 
-    async fn set(&self, session: &Session) -> Result<(), CliError> {
-        if !self.is_set {
-            let spec = file::spec(
-                &self.name,
-                [],
-                None,
-                b"A restore is not finished: type its command again.\n",
-            );
-            session.client.post("/configs/create", Some(&spec)).await?;
+    /// Creates the config if it is missing.
+    async fn app(&mut self, session: &mut Session) -> Result<App, CliError> {
+        let id = match self.id.take() {
+            Some(id) => id,
+            None => {
+                let spec = file::spec(
+                    &self.name,
+                    [],
+                    None,
+                    b"A restore is not finished: type its command again.\n",
+                );
+                session
+                    .client
+                    .post("/configs/create", Some(&spec))
+                    .await?
+                    .id()?
+            }
+        };
+        App::ready(session, &format!("restore-{:.8}", self.id.insert(id))).await
+    }
+
+    /// Whether an earlier command has given the order, and the cluster has carried it out.
+    async fn is_placed(&mut self, session: &mut Session) -> Result<bool, CliError> {
+        if self.id.is_none() {
+            return Ok(false);
         }
-        Ok(())
+        let record = self.app(session).await?.record;
+        Ok(record.operation.is_none()
+            && record
+                .outcomes
+                .last()
+                .is_some_and(|last| last.ending == Ending::Done))
     }
 }
 
@@ -177,19 +196,11 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
         return zone::restore(session, args, zone).await;
     }
     let mut checked = Checked::of(session, args).await?;
-    let (begun, placed) = (
-        Mark::find(session, &checked.id, args, "begun").await?,
-        Mark::find(session, &checked.id, args, "placed").await?,
-    );
-    check_existing(
-        session,
-        &checked.contents,
-        args.force || begun.is_set || placed.is_set,
-    )
-    .await?;
+    let mut mark = Mark::find(session, &checked.id, args).await?;
+    check_existing(session, &checked.contents, args.force || mark.id.is_some()).await?;
     checked.fetch_images(session).await?;
     // Services may have written to the restored volumes since.
-    let has_volumes = placed.is_set && !args.force;
+    let has_volumes = mark.is_placed(session).await? && !args.force;
     match has_volumes {
         true => session
             .out
@@ -207,26 +218,60 @@ pub(super) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<(),
         repository,
         ..
     } = &mut checked;
-    begun.set(session).await?;
+    let app = mark.app(session).await?;
     if args.services.is_empty() {
         settings::before_services(session, contents, machines).await?;
     }
     objects.create(session, &mut contents.services).await?;
     if !has_volumes {
-        restoring::replace_volumes(session, restores, &contents.services).await?;
+        restoring::put_in_place(session, &app, restores, &contents.services).await?;
     }
-    placed.set(session).await?;
-    restoring::start(session, restores, &contents.services).await?;
     if args.services.is_empty() {
         settings::after_services(session, contents, machines, repository).await?;
     }
-    for mark in [begun, placed] {
-        session
-            .client
-            .delete(Target::new("/configs").segment(&mark.name))
-            .await?;
+    hand_over(session, contents, args.services.is_empty()).await?;
+    session
+        .client
+        .delete(Target::new("/configs").segment(&mark.name))
+        .await
+        .map(drop)
+}
+
+/// Waits until the restored services run. After the restore of a whole cluster, also writes the files of its projects.
+async fn hand_over(
+    session: &mut Session,
+    contents: &Contents,
+    is_whole: bool,
+) -> Result<(), CliError> {
+    let mut services = restoring::services_of(session, None).await?;
+    services.retain(|one| {
+        contents
+            .services
+            .iter()
+            .any(|spec| spec::name(spec) == one.spec.name)
+    });
+    for project in std::collections::BTreeSet::from_iter(
+        services
+            .iter()
+            .filter_map(|one| one.spec.project())
+            .filter(|_| is_whole),
+    ) {
+        if let Err(error) = compose::write_if_missing(session, project).await {
+            session.out.note(&format!("warning: {error}"))?;
+        }
     }
-    Ok(())
+    services.retain(|one| !one.spec.mode.is_job() && one.spec.served_volume().is_none());
+    services.iter().try_for_each(|one| {
+        session
+            .out
+            .note(&format!("Starting service {}", one.spec.name))
+    })?;
+    match compose::until_running(session, &services).await {
+        Err(CliError::Failed(why)) => session
+            .out
+            .note(&format!("warning: everything is restored, but {why}")),
+        waited => waited,
+    }
 }
 
 pub(super) async fn verify(

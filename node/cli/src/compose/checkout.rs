@@ -87,7 +87,40 @@ pub(super) async fn run(
     if !folder.ends_with(&name) && project.own_folder().as_ref() != Some(&folder) {
         add_name(&mut opened.files, &name);
     }
-    let notes = write(&opened.files, &folder).map_err(|error| {
+    check_out(session, &name, &opened, &folder).await
+}
+
+/// Writes the files of a project into a folder with its name, unless this machine has them. People who are no admins may
+/// have stored the path of the former folder, so nothing is written there.
+pub(crate) async fn write_if_missing(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let Some(opened) = crate::revisions::open(session, name, None).await? else {
+        return Ok(());
+    };
+    let folder = Environment::current()
+        .map_err(CliError::Failed)?
+        .absolute(inside(Path::new(name)));
+    let has_files = opened
+        .files
+        .compose_files
+        .iter()
+        .any(|file| opened.files.folder.join(file).exists());
+    match (has_files, folder.symlink_metadata().is_ok()) {
+        (true, _) => Ok(()),
+        (false, true) => session.out.note(&harmless(&format!(
+            "{} exists. To write the files of {name} into it: shoal compose -p {name} checkout",
+            folder.display()
+        ))),
+        (false, false) => check_out(session, name, &opened, &folder).await,
+    }
+}
+
+async fn check_out(
+    session: &mut Session,
+    name: &str,
+    opened: &shoal_api_types::apps::project::OpenedProject,
+    folder: &Path,
+) -> Result<(), CliError> {
+    let notes = write(&opened.files, folder).map_err(|error| {
         CliError::failed(format!(
             "can't write the files into {}: {error}",
             folder.display()
@@ -96,16 +129,16 @@ pub(super) async fn run(
     notes
         .iter()
         .try_for_each(|note| session.out.note(&harmless(note)))?;
-    let revisions = Revisions::of(session, &name).await?;
+    let revisions = Revisions::of(session, name).await?;
     if revisions.newest().as_ref() == Some(&opened.revision) {
         // If this fails, the next `up` only asks once more.
-        let _ = revisions.add_folder(session, &folder, true).await;
+        let _ = revisions.add_folder(session, folder, true).await;
     }
     session.out.line(&harmless(&format!(
         "Revision {} of {name} is in {}. To deploy it, type there: {}",
         opened.revision,
         folder.display(),
-        command_for(&name, &opened.files, &folder)
+        command_for(name, &opened.files, folder)
     )))
 }
 

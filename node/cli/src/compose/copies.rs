@@ -1,15 +1,16 @@
 //! `up --copies`: gives all data of a project the settings for copies.
 //!
-//! The options are kept in a config outside of the stack, so that they outlive `down`, as the data does.
+//! The options are kept in the app's record, so that they outlive `down`, as the data does.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use shoal_api_types::{objects::File, protection::COPIES_LABEL};
-use shoal_client::{error::CliError, query::Target};
+use shoal_api_types::protection::COPIES_LABEL;
+use shoal_client::error::CliError;
 use shoal_scheduler::{
+    app::Protection,
     placement,
     spec::{DataPolicy, Mount, ServiceSpec},
 };
@@ -18,19 +19,9 @@ use super::{
     cluster::Cluster,
     draft::{Draft, MOUNTS},
 };
-use crate::{file, session::Session};
 
-/// The stored options of a project that is protected as a whole have this setting. Others keep the defaults of volumes.
-const TOGETHER: &str = "together";
-const MIRROR: &str = "mirror";
 /// The copies of a mirrored project only keep its history.
 const MIRROR_COPIES: u8 = 2;
-/// The defaults of such a project.
-const EVERY: &str = "1m";
-const RESTORE_AFTER: &str = "1m";
-const PAUSE_SHARE: &str = "1%";
-/// The stored option with the paths of `--copy-folder`, as a list in JSON.
-const FOLDERS: &str = "folders";
 
 #[derive(Args, Debug, Default)]
 pub(super) struct CopiesArgs {
@@ -74,41 +65,17 @@ impl CopiesArgs {
 
 /// The options of a project, by the names of the settings of volumes.
 pub(super) struct ProjectCopies {
-    settings: BTreeMap<String, String>,
-    name: String,
-    /// The config that has the earlier options as its labels.
-    stored: Option<File>,
+    pub(super) wish: Protection,
     /// The folders that this command has asked for.
     pub(super) new_folders: Vec<PathBuf>,
 }
 
 impl ProjectCopies {
-    pub(super) async fn stored(session: &Session, project: &str) -> Result<Self, CliError> {
-        let name = format!("{project}.copies");
-        let stored = match session
-            .client
-            .write(
-                hyper::Method::GET,
-                Target::new("/configs").segment(&name).as_ref(),
-                None,
-                None,
-            )
-            .await?
-        {
-            Ok(found) => Some(found.read::<File>()?),
-            // A role without configs can't have stored any options.
-            Err(answer) if matches!(answer.status, 403 | 404) => None,
-            Err(answer) => return Err(CliError::failed(answer.message)),
-        };
-        Ok(Self {
-            settings: stored
-                .iter()
-                .flat_map(|config| config.spec.labels.clone())
-                .collect(),
-            name,
-            stored,
+    pub(super) const fn of(wish: Protection) -> Self {
+        Self {
+            wish,
             new_folders: Vec::new(),
-        })
+        }
     }
 
     /// `can_copy_together`: whether all machines know how to protect a project as a whole.
@@ -133,11 +100,11 @@ impl ProjectCopies {
         self.new_folders.clone_from(&args.copy_folder);
         let given = [
             (
-                TOGETHER,
+                Protection::TOGETHER,
                 (is_new && can_copy_together).then(|| "true".to_owned()),
             ),
             (
-                FOLDERS,
+                Protection::FOLDERS,
                 serde_json::to_string(&folders)
                     .ok()
                     .filter(|_| !folders.is_empty()),
@@ -146,7 +113,7 @@ impl ProjectCopies {
             ("every", args.copy_every.clone()),
             ("restore_after", args.restore_after.clone()),
         ];
-        self.settings.extend(
+        self.wish.0.extend(
             given
                 .into_iter()
                 .filter_map(|(name, value)| Some((name.to_owned(), value?))),
@@ -177,11 +144,13 @@ impl ProjectCopies {
                 "--mirror needs copies, which keep the history of the data",
             ));
         } else if args.mirror {
-            self.settings.remove("restore_after");
-            self.settings
-                .extend([MIRROR, TOGETHER].map(|name| (name.to_owned(), "true".to_owned())));
+            self.wish.0.remove("restore_after");
+            self.wish.0.extend(
+                [Protection::MIRROR, Protection::TOGETHER]
+                    .map(|name| (name.to_owned(), "true".to_owned())),
+            );
         } else if args.no_mirror {
-            self.settings.remove(MIRROR);
+            self.wish.0.remove(Protection::MIRROR);
         } else if args.restore_after.is_some() && self.is_mirrored() {
             return Err(CliError::usage(
                 "--restore-after has no effect on a mirrored project. To stop mirroring, add --no-mirror",
@@ -191,81 +160,50 @@ impl ProjectCopies {
     }
 
     fn is_mirrored(&self) -> bool {
-        self.settings.contains_key(MIRROR)
+        self.wish.0.contains_key(Protection::MIRROR)
     }
 
-    pub(super) fn off(self) -> Self {
+    fn off(self) -> Self {
         Self {
-            settings: BTreeMap::new(),
+            wish: Protection::default(),
             ..self
         }
     }
 
     pub(super) fn is_on(&self) -> bool {
-        self.settings.contains_key("copies")
+        self.wish.0.contains_key("copies")
     }
 
     pub(super) fn is_whole(&self) -> bool {
-        self.settings.contains_key(TOGETHER)
+        self.wish.0.contains_key(Protection::TOGETHER)
     }
 
     pub(super) fn count(&self) -> usize {
-        self.settings
+        self.wish
+            .0
             .get("copies")
             .and_then(|count| count.parse().ok())
             .unwrap_or(0)
     }
 
     pub(super) fn folders(&self) -> Vec<PathBuf> {
-        self.settings
-            .get(FOLDERS)
+        self.wish
+            .0
+            .get(Protection::FOLDERS)
             .and_then(|list| serde_json::from_str(list).ok())
             .unwrap_or_default()
     }
 
-    pub(super) async fn store(&self, session: &Session) -> Result<(), CliError> {
-        if let Some(config) = &self.stored {
-            if config.spec.labels == self.settings {
-                return Ok(());
-            }
-            session
-                .client
-                .delete(Target::new("/configs").segment(&config.id))
-                .await?;
-        }
-        if self.is_on() {
-            let spec = file::spec(
-                &self.name,
-                self.settings.clone(),
-                None,
-                b"The labels are the options of shoal compose up --copies.\n",
-            );
-            session.client.post("/configs/create", Some(&spec)).await?;
-        }
-        Ok(())
-    }
-
     /// `may_join`: whether the volume can stay with the project's other data.
     fn label(&self, mount: &mut Value, may_join: bool) {
-        let share = (!self.settings.contains_key("every")).then_some(("pause_share", PAUSE_SHARE));
-        let defaults = [("every", EVERY), ("restore_after", RESTORE_AFTER)]
-            .into_iter()
-            .chain(share)
-            .filter(|_| self.is_whole());
-        let given = self
-            .settings
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str()));
-        for (name, value) in defaults.chain(given).filter(|(name, _)| {
-            ![FOLDERS, MIRROR].contains(name) && (may_join || *name != TOGETHER)
-        }) {
-            mount["VolumeOptions"]["Labels"][format!("shoal.{name}")] = json!(value);
+        for (label, value) in self.wish.labels(may_join) {
+            mount["VolumeOptions"]["Labels"][label] = json!(value);
         }
     }
 
     /// Gives the settings to all volumes of the services. Settings in the file come first. Returns warnings.
     pub(super) fn apply(&self, drafts: &mut [Draft], cluster: &Cluster) -> Vec<String> {
-        let Some(count) = self.settings.get("copies") else {
+        let Some(count) = self.wish.0.get("copies") else {
             return Vec::new();
         };
         let (specs, mut warnings) = (Vec::from_iter(drafts.iter().map(Draft::spec)), Vec::new());
@@ -300,7 +238,7 @@ impl ProjectCopies {
             // A lease would only stop the task whenever its machine is cut off.
             let is_manual = able < 2
                 || (managers.len() < 3
-                    && !self.settings.contains_key("restore_after")
+                    && !self.wish.0.contains_key("restore_after")
                     && !self.is_mirrored());
             let is_excluded = spec.mode.is_global()
                 || spec.mode.is_job()

@@ -20,14 +20,16 @@ use super::{
     waiting::wait_for,
 };
 use crate::{
-    StackPlan, plan as forecast,
+    StackPlan,
+    app::{App, UndoArgs},
+    plan as forecast,
     question::confirm,
     registry::RegistryArgs,
     session::Session,
     stack::{Changes, Resolve, show_switch},
-    undo,
     wait::Goal,
 };
+use shoal_scheduler::order::AppOptions;
 
 #[derive(Args, Debug, Default)]
 pub(super) struct DeployArgs {
@@ -60,7 +62,7 @@ pub(super) struct DeployArgs {
     #[arg(long, conflicts_with = "with_registry_auth")]
     no_registry_auth: bool,
     #[command(flatten)]
-    undo: undo::UndoArgs,
+    undo: UndoArgs,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -93,7 +95,9 @@ impl Deployment<'_> {
         session: &mut Session,
     ) -> Result<Option<jiff::Timestamp>, CliError> {
         let (args, name) = (self.args, self.project.name());
-        let planning = self.prepare(session).await?;
+        let app = App::ready(session, name).await?;
+        app.check_idle()?;
+        let planning = self.prepare(session, &app).await?;
         let plan = planning
             .plan(session, &self.selected, self.named, &args.recreate)
             .await?;
@@ -130,38 +134,23 @@ impl Deployment<'_> {
         }
         forecast::check(session, changes.planned()).await?;
         confirm(session, "Take the app over?", args.yes || !takes_over)?;
-        if changes.is_update() {
-            args.undo
-                .prepare(session, name, &Deployed::objects(&planning.deployed), true)
-                .await?;
-        }
-        match (args.no_store, store.is_empty()) {
-            (true, false) if !self.project.is_stored() => store.forget(session).await?,
-            (true, _) => {}
-            (false, true) if args.stores_as_before => {}
-            (false, _) => store.save(session, &planning.cluster).await?,
-        }
-        planning.copies.store(session).await?;
-        planning.takeover.stop(session, &plan).await?;
-        stopping::halt(
-            session,
+        let replaced = Vec::from_iter(
             planning
                 .deployed
                 .iter()
                 .filter(|one| changes.replaces(one.id())),
-            args.grace.ending(),
-        )
+        );
+        let mut request = changes.request(session, args.write).await?;
+        request.options = self.options(session, &planning, &plan, &store).await?;
+        let (halt, began) = (
+            stopping::Halt::of(session, [replaced], args.grace.ending()).await?,
+            (session.now)(),
+        );
+        app.order_and(session, request, args.write, async |session| {
+            halt.run(session).await
+        })
         .await?;
-        let began = (session.now)();
-        let ids = changes.make(session, args.write).await?;
-        if planning.deployed.is_empty() {
-            undo::forget_restart(
-                session,
-                name,
-                &Deployed::objects(&Deployed::named(session, name, &[]).await?),
-            )
-            .await;
-        }
+        let ids = changes.finish(session, args.write).await?;
         if planning.is_on_node {
             travelling::watch(session, self.project).await?;
         }
@@ -172,8 +161,29 @@ impl Deployment<'_> {
         Ok(Some(began))
     }
 
+    /// Stores the files, and returns the options of the order.
+    async fn options(
+        &self,
+        session: &mut Session,
+        planning: &Planning<'_>,
+        plan: &StackPlan,
+        store: &Store<'_>,
+    ) -> Result<AppOptions, CliError> {
+        let (args, mut options) = (self.args, AppOptions::default());
+        (options.no_snapshot, options.revision) = (args.undo.no_snapshot, store.revision());
+        options.protection = Some(planning.copies.wish.clone());
+        options.take_over = planning.takeover.needed(session, plan).await?;
+        match (args.no_store, store.is_empty()) {
+            (true, false) if !self.project.is_stored() => store.forget(session).await?,
+            (true, _) => {}
+            (false, true) if args.stores_as_before => {}
+            (false, _) => options.new_files = store.save(session, &planning.cluster).await?,
+        }
+        Ok(options)
+    }
+
     /// Checks the options, and gets the images.
-    async fn prepare(&self, session: &mut Session) -> Result<Planning<'_>, CliError> {
+    async fn prepare(&self, session: &mut Session, app: &App) -> Result<Planning<'_>, CliError> {
         let Self { project, args, .. } = self;
         if args.copies.are_given() && !self.named.is_empty() {
             return Err(CliError::usage(
@@ -190,8 +200,7 @@ impl Deployment<'_> {
         }
         let can_copy_together =
             args.copies.are_given() && crate::recover::overview(session).await?.can_copy_together;
-        let copies = ProjectCopies::stored(session, project.name())
-            .await?
+        let copies = ProjectCopies::of(app.record.protection.clone())
             .with(&args.copies, can_copy_together)?;
         if !args.plan {
             let source = if project.is_stored() {

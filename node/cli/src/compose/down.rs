@@ -12,18 +12,24 @@ use super::{
     Selection,
     anonymous::is_anonymous,
     cluster::{Cluster, Deployed},
-    copies::ProjectCopies,
     fresh_start,
     project::Project,
     reading::ProjectArgs,
-    stopping::{Ending, GraceArgs, halt, until_stopped, waves},
+    stopping::{Ending, GraceArgs, Halt, until_stopped, waves},
     summary,
     takeover::Takeover,
     waiting::once_free,
 };
 use crate::{
-    plan, question::confirm, remove, revisions::Revisions, session::Session, stack::remove_stack,
+    app::{App, UndoArgs},
+    plan,
+    question::confirm,
+    revisions::Revisions,
+    session::Session,
+    stack::{other_objects, remove_all},
 };
+use shoal_api_types::apps::request::{AppRequest, Change, ObjectKind};
+use shoal_scheduler::{app::OperationKind, order::AppOptions};
 
 #[derive(Args, Debug, Default)]
 pub(super) struct DownArgs {
@@ -42,7 +48,7 @@ pub(super) struct DownArgs {
     #[command(flatten)]
     grace: GraceArgs,
     #[command(flatten)]
-    undo: crate::undo::UndoArgs,
+    undo: UndoArgs,
     #[command(flatten)]
     write: WriteArgs,
     #[command(flatten)]
@@ -74,6 +80,7 @@ pub(super) async fn run(
         project.as_ref().filter(|one| !one.is_stored()),
         args.only.services.is_empty(),
     );
+    let app = App::ready(session, &name).await?;
     if project.is_none() {
         Deployed::named(session, &name, &args.only.services).await?;
     }
@@ -104,17 +111,34 @@ pub(super) async fn run(
         .await;
     }
     let cluster = Cluster::fetch(&session.client).await?;
-    // Many people update an app with `down`, `pull` and `up`.
-    if !args.volumes && is_whole {
-        let all = Deployed::objects(&Deployed::named(session, &name, &[]).await?);
-        args.undo.prepare(session, &name, &all, false).await?;
+    let revisions = Revisions::of(session, &name).await?;
+    let mut request = removal_of(&services);
+    (request.options.no_snapshot, request.options.forgets) =
+        (args.undo.no_snapshot || !is_whole, args.volumes && is_whole);
+    request.options.revision = revisions.newest();
+    if orphans.is_empty() && is_whole {
+        request.changes.extend(other_objects(session, &name).await?);
     }
-    remove_services(session, &services, args.grace.ending(), args.write).await?;
+    if request.changes.is_empty() && is_whole {
+        session
+            .out
+            .note(&format!("Nothing found in stack: {name}"))?;
+    }
+    remove_services(
+        session,
+        (&app, request),
+        &services,
+        args.grace.ending(),
+        args.write,
+    )
+    .await?;
     for orphan in &orphans {
         session.out.note(&format!("warning: service {} stays, because the files don't contain it. To remove it, add --remove-orphans", orphan.name))?;
     }
     if orphans.is_empty() && is_whole {
-        remove_stack(session, &name, args.write).await?;
+        // These were in use. If they still are, the error says by what.
+        let rest = other_objects(session, &name).await?;
+        remove_all(session, &rest, args.write).await?;
         Takeover::find(session, &name)
             .await
             .give_back(session)
@@ -122,22 +146,15 @@ pub(super) async fn run(
     }
     if args.volumes && is_whole {
         fresh_start::delete_data(session, &name, project.as_ref(), &services, &cluster).await?;
-        crate::undo::forget(session, &name, 0).await?;
-        ProjectCopies::stored(session, &name)
-            .await?
-            .off()
-            .store(session)
-            .await?;
     } else if args.volumes {
         remove_own_volumes(session, &name, &services, true).await?;
     }
-    let revisions = Revisions::of(session, &name).await?;
     if args.forget
         || (args.volumes
             && is_whole
             && folder.is_some_and(|project| revisions.is_known_to(project.folder())))
     {
-        revisions.forget_until(session, u64::MAX).await?;
+        revisions.forget(session, |_| true).await?;
     }
     if let Some((which, project)) = args.rmi.as_ref().zip(project.as_ref()) {
         remove_images(session, project, &args.only.services, which == "all").await?;
@@ -168,18 +185,43 @@ fn warn_of_moved_data(
     Ok(())
 }
 
+fn removal_of(services: &[Deployed]) -> AppRequest {
+    let mut options = AppOptions::of(OperationKind::Down);
+    options.no_snapshot = true;
+    AppRequest {
+        changes: waves(services)
+            .concat()
+            .iter()
+            .map(|one| Change::removal_of(&one.object))
+            .collect(),
+        options,
+    }
+}
+
 async fn remove_services(
     session: &mut Session,
+    (app, request): (&App, AppRequest),
     services: &[Deployed],
     ending: Ending,
     write: WriteArgs,
 ) -> Result<(), CliError> {
-    for wave in waves(services) {
-        for service in &wave {
-            halt(session, [*service], ending).await?;
-            remove::part(session, "service", service.id(), &service.spec.name, write).await?;
+    let halt = Halt::of(session, waves(services), ending).await?;
+    let changes = request.changes.clone();
+    app.order_and(session, request, write, async |session| {
+        halt.run(session).await
+    })
+    .await?;
+    until_stopped(session, &waves(services).concat()).await?;
+    for change in changes {
+        if let Change::Remove {
+            kind: ObjectKind::Network,
+            id,
+            ..
+        } = change
+        {
+            // The cluster has removed it. This frees its name on this machine at once, for Docker Compose.
+            let _ = session.client.try_delete(format!("/networks/{id}")).await?;
         }
-        until_stopped(session, &wave).await?;
     }
     super::mirror::until_copied_out(session, services).await
 }
@@ -278,7 +320,15 @@ pub(super) async fn rm(
         &format!("Going to remove {names}. Go on?"),
         args.force,
     )?;
-    remove_services(session, &services, Ending::Usual, WriteArgs::default()).await?;
+    let app = App::ready(session, project).await?;
+    remove_services(
+        session,
+        (&app, removal_of(&services)),
+        &services,
+        Ending::Usual,
+        WriteArgs::default(),
+    )
+    .await?;
     if args.volumes {
         remove_own_volumes(session, project, &services, false).await
     } else {

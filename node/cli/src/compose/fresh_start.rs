@@ -24,8 +24,18 @@ use super::{
 };
 use crate::{restoring::job, session::Session};
 
-/// The note after `down -v`. Data is deleted only if its note has exactly these words.
-/// `was_empty`: whether the folder had no files even before. Then only its absence is a sign.
+/// The last line of the note after `down -v`, in JSON. Data is deleted only if it is still where this says.
+#[derive(serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Discard {
+    volume: String,
+    /// The id of the node with the data.
+    node: String,
+    /// Whether the folder had no files even before. Then only its absence is a sign.
+    was_empty: bool,
+}
+
+/// The same for people.
 fn note_of_discard(folder: &Path, anchor: &str, node: &str, was_empty: bool) -> String {
     let step = if was_empty {
         "delete"
@@ -101,7 +111,12 @@ pub(super) async fn delete_data(
         .filter_map(|(anchor, path)| Some((anchor, path, cluster.home_of(anchor)?)))
     {
         let node = cluster.name_of(home);
-        let note = note_of_discard(path, anchor, &node, !has_files(&path.to_string_lossy()));
+        let discard = Discard {
+            volume: anchor.clone(),
+            node: home.to_owned(),
+            was_empty: !has_files(&path.to_string_lossy()),
+        };
+        let note = note_of_discard(path, anchor, &node, discard.was_empty);
         if names.contains(anchor)
             || job(
                 session,
@@ -118,7 +133,14 @@ pub(super) async fn delete_data(
                 path.display()
             ))?;
             names.insert(anchor.clone());
-        } else if cluster.is_local && path.exists() && outdated::set(path, Some(&note)).is_ok() {
+        } else if cluster.is_local
+            && path.exists()
+            && outdated::set(
+                path,
+                Some(&format!("{note}{}\n", serde_json::json!(discard))),
+            )
+            .is_ok()
+        {
             session.out.raw_note(format!("warning: {note}"))?;
         } else {
             session.out.note(&format!("warning: the data of {} stays on {node}. To start afresh: shoal volume rm --node {node} {anchor}", path.display()))?;
@@ -144,24 +166,20 @@ pub(super) async fn delete_discarded(
     is_plan: bool,
 ) -> Result<(), CliError> {
     for (anchor, path) in anchors(project) {
-        let Some(note) =
-            outdated::read(&path).filter(|note| note.contains(&format!("{anchor} on")))
-        else {
+        let discard = outdated::read(&path)
+            .and_then(|note| serde_json::from_str::<Discard>(note.lines().last()?).ok());
+        let Some(discard) = discard.filter(|one| one.volume == anchor) else {
             continue;
         };
         let cluster = Cluster::fetch(&session.client).await?;
-        let says = |was_empty| {
-            cluster.home_of(&anchor).is_some_and(|home| {
-                note == note_of_discard(&path, &anchor, &cluster.name_of(home), was_empty)
-            })
-        };
+
         let is_left = cluster
             .homes
             .iter()
             .all(|home| home.name != anchor || home.is_left);
         let is_discarded = is_left
-            && ((says(false) && !has_files(&path.to_string_lossy()))
-                || (says(true) && !path.exists()));
+            && cluster.home_of(&anchor) == Some(&discard.node)
+            && (!path.exists() || !(discard.was_empty || has_files(&path.to_string_lossy())));
         if is_discarded && is_plan {
             session.out.note(&format!("warning: volume {anchor} would be deleted, because you have deleted {} after `down -v`", path.display()))?;
         } else if !is_plan {

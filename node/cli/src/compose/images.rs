@@ -217,7 +217,12 @@ async fn pull(session: &mut Session, origin: &Origin, is_quiet: bool) -> Result<
         .stdout(stderr());
     docker::run(&mut command, None)
         .await
-        .map_err(|error| explained(error, "pull", origin))
+        .map_err(|error| explained(error, "pull", origin))?;
+    // The engine notes the time of a tag, but not that of a pull. Without it, `up` would pass over a version that the app
+    // has left. A name with a digest can't be a tag, and needs none.
+    let tagging = shoal_client::query::Target::new(format!("/images/{}/tag", origin.image))
+        .with("repo", &origin.image);
+    session.client.try_post(tagging, None).await.map(drop)
 }
 
 fn explained(error: CliError, verb: &str, origin: &Origin) -> CliError {

@@ -38,6 +38,7 @@ mod storing;
 mod summary;
 mod takeover;
 mod travelling;
+mod undo;
 mod up;
 mod waiting;
 
@@ -45,7 +46,7 @@ use clap::{Args, Subcommand};
 use shoal_client::error::CliError;
 
 use self::reading::ProjectArgs;
-pub(super) use self::refusals::refusal;
+pub(super) use self::{checkout::write_if_missing, refusals::refusal, waiting::until_running};
 use super::session::Session;
 
 /// Options of `compose`.
@@ -104,11 +105,7 @@ enum ComposeCommand {
 #[derive(Subcommand, Debug)]
 enum NamedCommand {
     /// Go back to the version before the last update, with the data of that time; the present data is kept as a snapshot
-    Undo {
-        /// Don't ask before going back more than an hour
-        #[arg(short, long)]
-        yes: bool,
-    },
+    Undo(undo::UndoArgs),
     /// List the revisions of the app's files that the cluster keeps
     History(crate::format::rows::ListArgs),
     /// List the app's tasks
@@ -210,14 +207,7 @@ async fn run_named(
     let name = &project.name()?;
     summary::warn(session, name).await?;
     match command {
-        NamedCommand::Undo { yes } => {
-            crate::undo::run(session, name, yes, project.dry_run).await?;
-            if project.dry_run {
-                Ok(())
-            } else {
-                waiting::until_started(session, name).await
-            }
-        }
+        NamedCommand::Undo(args) => undo::run(session, name, &args, project.dry_run).await,
         NamedCommand::History(list) => checkout::history(session, name, &list).await,
         NamedCommand::Ps(args) => ps::run(session, name, args).await,
         NamedCommand::Logs(args) => logs::run(session, name, &args).await,

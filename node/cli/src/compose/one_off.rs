@@ -18,7 +18,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::{
     cluster::{Cluster, Deployed, has_ended, status},
     draft::{CONSTRAINTS, Draft, MOUNTS},
-    stopping::{Ending, halt, until_stopped},
+    stopping::{Ending, Halt, until_stopped},
     waiting::{POLL_EVERY, START, wait_for},
 };
 use crate::{
@@ -212,7 +212,10 @@ impl OneOff {
             signal(SignalKind::terminate())?,
             signal(SignalKind::hangup())?,
         );
-        let ids = changes.make(session, Default::default()).await?;
+        let app = crate::app::App::ready(session, project).await?;
+        let ids = changes
+            .make(session, &app, true, Default::default())
+            .await?;
         let found = Deployed::with_one_offs(session, project, &[])
             .await?
             .into_iter()
@@ -276,7 +279,9 @@ async fn remove(
         .await?
     {
         Err(refusal) if refusal.status != 404 => {
-            return halt(session, [service], Ending::Killed)
+            return Halt::of(session, [vec![service]], Ending::Killed)
+                .await?
+                .run(session)
                 .await
                 .and(Err(refusal.into()));
         }

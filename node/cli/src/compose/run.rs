@@ -151,12 +151,9 @@ pub(super) async fn run(
         .run(session)
         .await?;
     }
-    let planning = Planning::fetch(
-        session,
-        project,
-        ProjectCopies::stored(session, project.name()).await?,
-    )
-    .await?;
+    let app = crate::app::App::ready(session, project.name()).await?;
+    let planning =
+        Planning::fetch(session, project, ProjectCopies::of(app.record.protection)).await?;
     let mut plan = planning
         .plan(session, &own, named, &Default::default())
         .await?;

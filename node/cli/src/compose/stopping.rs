@@ -25,7 +25,9 @@ use super::{
     waiting::{POLL_EVERY, START, WaitArgs, wait_for},
 };
 use crate::{
-    StackPlan, plan as forecast,
+    StackPlan,
+    app::App,
+    plan as forecast,
     registry::RegistryArgs,
     revisions::Revisions,
     session::Session,
@@ -95,31 +97,48 @@ pub(super) struct RestartArgs {
     stop: StopArgs,
 }
 
-/// Ends the containers of services if the user wants another grace period than their nodes would give them. The order for
-/// the services must follow at once: a node of an earlier version replaces such a container after a second.
-pub(super) async fn halt<'a>(
-    session: &Session,
-    services: impl IntoIterator<Item = &'a Deployed>,
-    ending: Ending,
-) -> Result<(), CliError> {
-    let (action, seconds) = match ending {
-        Ending::Usual => return Ok(()),
-        Ending::Within(seconds) => ("stop", seconds),
-        Ending::Killed => ("kill", 0),
-    };
-    let (all, client) = (
-        Running::of(session, services, None).await?,
-        session
+/// The containers that the user wants to end with another grace period than their nodes would give them.
+pub(super) struct Halt {
+    waves: Vec<Vec<Target>>,
+    seconds: u32,
+}
+
+impl Halt {
+    pub(super) async fn of<'a>(
+        session: &Session,
+        services: impl IntoIterator<Item = Vec<&'a Deployed>>,
+        ending: Ending,
+    ) -> Result<Self, CliError> {
+        let mut waves = Vec::new();
+        let (action, seconds) = match ending {
+            Ending::Usual => return Ok(Self { waves, seconds: 0 }),
+            Ending::Within(seconds) => ("stop", seconds),
+            Ending::Killed => ("kill", 0),
+        };
+        for wave in services {
+            waves.push(
+                Running::of(session, wave, None)
+                    .await?
+                    .iter()
+                    .map(|one| one.target(action).with("t", seconds))
+                    .collect(),
+            );
+        }
+        Ok(Self { waves, seconds })
+    }
+
+    /// The order for their services must be given at about the same time: a node of an earlier version replaces such a
+    /// container after a second.
+    pub(super) async fn run(self, session: &Session) -> Result<(), CliError> {
+        let client = session
             .client
-            .patient(Duration::from_secs(seconds.into()) + STOP_MARGIN),
-    );
-    // If a container has ended or is out of reach, the order does the rest.
-    try_join_all(
-        all.iter()
-            .map(|one| client.try_post(one.target(action).with("t", seconds), None)),
-    )
-    .await
-    .map(drop)
+            .patient(Duration::from_secs(self.seconds.into()) + STOP_MARGIN);
+        for wave in self.waves {
+            // If a container has ended or is out of reach, the order does the rest.
+            try_join_all(wave.into_iter().map(|target| client.try_post(target, None))).await?;
+        }
+        Ok(())
+    }
 }
 
 pub(super) async fn stop_command(
@@ -128,6 +147,7 @@ pub(super) async fn stop_command(
     args: &StopArgs,
     is_plan: bool,
 ) -> Result<(), CliError> {
+    App::ready(session, project).await?.check_idle()?;
     let services = Deployed::named(session, project, &args.only.services).await?;
     if !is_plan {
         return stop(session, &services, args.grace.ending()).await;
@@ -243,7 +263,10 @@ pub(super) async fn stop(
             session
                 .out
                 .line(&format!("Stopping service {}", service.spec.name))?;
-            halt(session, [*service], ending).await?;
+            Halt::of(session, [vec![*service]], ending)
+                .await?
+                .run(session)
+                .await?;
             // An update may have ended meanwhile, which changes the version.
             let now: Service = session
                 .client
@@ -356,6 +379,8 @@ async fn renew(
     (goal, limit): (Goal, Duration),
 ) -> Result<(), CliError> {
     let (name, project) = args.read_if_needed(session, names).await?;
+    let app = App::ready(session, &name).await?;
+    app.check_idle()?;
     if Deployed::named(session, &name, names).await?.is_empty() {
         return Err(CliError::failed(format!(
             "project {name} has no services in the cluster: use shoal compose up -d"
@@ -421,15 +446,14 @@ async fn renew(
     if args.dry_run {
         return forecast::show(session, changes.planned()).await;
     }
-    for wave in waves(&chosen) {
-        halt(
-            session,
-            wave,
-            restart.map_or(Ending::Usual, |restart| restart.stop.grace.ending()),
-        )
+    let ending = restart.map_or(Ending::Usual, |restart| restart.stop.grace.ending());
+    Halt::of(session, waves(&chosen), ending)
+        .await?
+        .run(session)
         .await?;
-    }
-    let ids = changes.make(session, WriteArgs::default()).await?;
+    let ids = changes
+        .make(session, &app, true, WriteArgs::default())
+        .await?;
     if let Some(project) = folder
         && Cluster::fetch(&session.client).await?.is_local
     {

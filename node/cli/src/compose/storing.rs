@@ -16,6 +16,7 @@ use crate::{
     revisions::{self, Revisions},
     session::Session,
 };
+use shoal_scheduler::task::FileId;
 
 const LINES_MAX: usize = 60;
 
@@ -157,6 +158,10 @@ impl<'a> Store<'a> {
         )
     }
 
+    pub(super) fn revision(&self) -> Option<String> {
+        self.revisions.newest()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.revisions.all.is_empty()
     }
@@ -166,15 +171,15 @@ impl<'a> Store<'a> {
         session
             .out
             .note("Removing the earlier files that the cluster has kept")?;
-        self.revisions.forget_until(session, u64::MAX).await
+        self.revisions.forget(session, |_| true).await
     }
 
-    /// Stores the files unless the cluster has them. If they are in a folder, a failure is only a warning.
+    /// Stores the files unless the cluster has them, and returns their new secret. If they are in a folder, a failure is only a warning.
     pub(super) async fn save(
         &self,
         session: &mut Session,
         cluster: &Cluster,
-    ) -> Result<(), CliError> {
+    ) -> Result<Option<FileId>, CliError> {
         let (project, mut files) = (self.project, self.project.files.borrow().clone());
         let newest = self
             .newest
@@ -208,8 +213,12 @@ impl<'a> Store<'a> {
             new == *old && !newest.has_edits && self.revisions.conflict().is_none()
         });
         let saved = match (is_same, folder) {
-            (true, None) => Ok(()),
-            (true, Some(folder)) => self.revisions.add_folder(session, folder, false).await,
+            (true, None) => Ok(None),
+            (true, Some(folder)) => self
+                .revisions
+                .add_folder(session, folder, false)
+                .await
+                .map(|()| None),
             (false, _) => self.revisions.add(session, &files, folder).await,
         };
         for path in files.left_out.iter().filter(|_| !is_same) {
@@ -219,9 +228,12 @@ impl<'a> Store<'a> {
             ))?;
         }
         match saved {
-            Err(error) if folder.is_some() => session.out.note(&format!(
-                "warning: the cluster does not keep these files of the app: {error}"
-            )),
+            Err(error) if folder.is_some() => session
+                .out
+                .note(&format!(
+                    "warning: the cluster does not keep these files of the app: {error}"
+                ))
+                .map(|()| None),
             saved => saved,
         }
     }

@@ -1,17 +1,12 @@
 //! Takes an app over from Docker Compose on this machine.
 //!
-//! Compose's containers are stopped, not removed. They remember their anonymous volumes, so `docker compose up` can
-//! continue with all data later.
+//! The app's operation stops Compose's containers: see `node/runtime/src/docker/taking_over.rs`.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
 pub(super) use shoal_api_types::apps::PROJECT_LABEL;
 use shoal_api_types::{
-    apps::SERVICE_LABEL,
+    apps::{PARKED_ENDING, SERVICE_LABEL},
     objects::{Container, Network, spec},
 };
 use shoal_client::{
@@ -26,11 +21,6 @@ use super::{
     draft::{Draft, MOUNTS},
 };
 use crate::{StackPlan, format::words::harmless, session::Session};
-
-/// Compose's containers have this ending while the tasks have their names.
-const PARKED: &str = ".before-shoal";
-/// How long the engine may take to stop a container.
-const STOP_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// What Docker Compose has of a project on the agent's machine.
 pub(super) struct Takeover {
@@ -168,7 +158,7 @@ impl Takeover {
         for (container, name) in self
             .containers
             .iter()
-            .filter_map(|one| Some((one, one.name().strip_suffix(PARKED)?)))
+            .filter_map(|one| Some((one, one.name().strip_suffix(PARKED_ENDING)?)))
         {
             let target = Target::new("/containers")
                 .segment(&container.id)
@@ -186,47 +176,13 @@ impl Takeover {
         Ok(())
     }
 
-    /// Stops the containers for good, and frees the subnets that the stack needs.
-    pub(super) async fn stop(
+    /// The networks whose subnets the stack needs. `None`: no container and no network is in its way.
+    pub(super) async fn needed(
         &self,
-        session: &mut Session,
+        session: &Session,
         plan: &StackPlan,
-    ) -> Result<(), CliError> {
-        let client = session.client.patient(STOP_TIME_MAX);
-        for container in &self.containers {
-            let target = |action| {
-                Target::new("/containers")
-                    .segment(&container.id)
-                    .segment(action)
-            };
-            // Otherwise the engine would start the container at the next boot, beside the task that has its data.
-            if client.get::<Value>(target("json")).await?["HostConfig"]["RestartPolicy"]["Name"]
-                == "always"
-            {
-                client
-                    .post(
-                        target("update"),
-                        Some(&json!({"RestartPolicy": {"Name": "unless-stopped"}})),
-                    )
-                    .await?;
-            }
-            if runs(container) {
-                session
-                    .out
-                    .note(&format!("Stopping container {}", name_of(container)))?;
-                client.post(target("stop"), None).await?;
-            }
-            if !container.name().ends_with(PARKED) {
-                // If this fails, the task says that its name is taken.
-                let _ = client
-                    .try_post(
-                        target("rename").with("name", container.name().to_owned() + PARKED),
-                        None,
-                    )
-                    .await?;
-            }
-        }
-        let needs_subnet = |network: &&Network| {
+    ) -> Result<Option<Vec<String>>, CliError> {
+        let needs_subnet = |network: &Network| {
             plan.networks.iter().any(|(name, spec)| {
                 network.name == *name
                     && spec
@@ -234,29 +190,17 @@ impl Takeover {
                         .is_some_and(|spec| !spec::read::<NetworkSpec>(spec).ipam.config.is_empty())
             })
         };
-        let networks: Vec<Network> = client
+        let networks: Vec<Network> = session
+            .client
             .get(Target::new("/networks").filtered(&self.of_project))
             .await?;
-        for network in networks
-            .iter()
-            .filter(|one| one.scope == "local")
-            .filter(needs_subnet)
-        {
-            let target = || Target::new("/networks").segment(&network.id);
-            for container in self
-                .containers
-                .iter()
-                .filter(|one| one.network_settings.networks.contains_key(&network.name))
-            {
-                client
-                    .post(
-                        target().segment("disconnect"),
-                        Some(&json!({"Container": container.id, "Force": true})),
-                    )
-                    .await?;
-            }
-            client.delete(target()).await?;
-        }
-        Ok(())
+        let names = Vec::from_iter(
+            networks
+                .into_iter()
+                .filter(|one| one.scope == "local" && needs_subnet(one))
+                .map(|one| one.name),
+        );
+        let is_parked = |one: &Container| !runs(one) && one.name().ends_with(PARKED_ENDING);
+        Ok((!names.is_empty() || !self.containers.iter().all(is_parked)).then_some(names))
     }
 }

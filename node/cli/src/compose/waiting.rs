@@ -65,8 +65,16 @@ pub(super) async fn once_free<T>(
 /// Waits until the containers of all services of a project have started.
 pub(super) async fn until_started(session: &mut Session, project: &str) -> Result<(), CliError> {
     let services = Deployed::objects(&Deployed::named(session, project, &[]).await?);
+    until_running(session, &services).await
+}
+
+/// The same for any services.
+pub(crate) async fn until_running(
+    session: &mut Session,
+    services: &[Service],
+) -> Result<(), CliError> {
     let ids = services.iter().map(|one| one.id.clone()).collect();
-    wait_for(session, ids, &services, START.0, START.1).await
+    wait_for(session, ids, services, START.0, START.1).await
 }
 
 /// Waits for the services with these ids. `before`: what the cluster had before the change.

@@ -17,6 +17,7 @@ use shoal_scheduler::{
 };
 
 use super::specs::{self, may_be_id};
+use shoal_api_types::apps::request::{AppRequest, Change, ObjectKind};
 
 /// A client's request.
 pub(super) struct Asked {
@@ -234,6 +235,13 @@ impl Asked {
                 ("GET" | "POST", ["swarm", ..], kind::TOKEN) => {
                     is_only && read::<TokenRecord>(write)?.is_standing
                 }
+                ("POST", ["shoal", "v1", "apps", _], _) => {
+                    let request: AppRequest = serde_json::from_slice(&self.body).ok()?;
+                    request
+                        .changes
+                        .into_iter()
+                        .any(|change| is_change(grant, change, write, full) == Some(true))
+                }
                 (_, ["shoal", "v1", rest @ ..], _) => {
                     self.is_ordered_of_shoal(rest, write, is_only)?
                 }
@@ -330,6 +338,40 @@ impl Asked {
 
 fn read<T: DeserializeOwned>(write: &Write) -> Option<T> {
     serde_json::from_slice(write.payload.as_ref()?).ok()
+}
+
+/// Whether a change of an app asks for a write. `full` gives the full name of an object.
+fn is_change(
+    grant: &Grant,
+    change: Change,
+    write: &Write,
+    full: impl Fn(&str) -> String,
+) -> Option<bool> {
+    let key = &write.key;
+    match (change, key.kind.as_str(), &write.payload) {
+        (Change::Put { existing, spec, .. }, kind::SERVICE, _) => specs::is_ordered(
+            grant,
+            spec,
+            write,
+            existing.as_ref().map(|(id, _)| id.as_str()),
+        ),
+        (Change::Put { .. }, kind::NETWORK, _) => {
+            is_network(grant, specs::main_network(grant)?, write)
+        }
+        (
+            Change::Remove {
+                kind: ObjectKind::Secret | ObjectKind::Config,
+                id,
+                ..
+            },
+            kind::CONTENTS,
+            None,
+        ) => Some(key.name.starts_with(&format!("{id}."))),
+        (Change::Remove { kind, name, .. }, written, None) => {
+            Some(kind.word() == written && key.name == full(&name))
+        }
+        _ => None,
+    }
 }
 
 fn is_of_one_file(all: &[&Write]) -> bool {

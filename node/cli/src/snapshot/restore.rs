@@ -15,6 +15,7 @@ use shoal_scheduler::{
 
 use super::{all, find, name_of, seconds_of};
 use crate::{
+    app::App,
     format::words::harmless,
     restoring::{self, Machine, Restore},
     session::Session,
@@ -28,8 +29,9 @@ pub(crate) struct Fetched {
 
 impl Fetched {
     pub(crate) async fn put_in_place(self, session: &mut Session) -> Result<(), CliError> {
-        restoring::replace_volumes(session, &self.restores, &self.specs).await?;
-        restoring::start(session, &self.restores, &self.specs).await
+        let first = self.specs.first().map(restoring::read).unwrap_or_default();
+        let app = App::ready(session, first.stack().unwrap_or(&first.name)).await?;
+        restoring::put_in_place(session, &app, &self.restores, &[]).await
     }
 
     pub(crate) async fn discard(self, session: &Session) {
@@ -44,7 +46,7 @@ pub(crate) async fn fetch(
 ) -> Result<Fetched, CliError> {
     let (all, mut restores, mut specs) = (all(session, None).await?, Vec::new(), Vec::new());
     for (id, node) in wanted {
-        let (restore, mut writers) = plan(session, find(&all, id)?, node.as_deref(), &[]).await?;
+        let (restore, mut writers) = plan(session, find(&all, id)?, node.as_deref()).await?;
         writers.retain(|spec| !specs.contains(spec));
         restores.push(restore);
         specs.extend(writers);
@@ -53,13 +55,11 @@ pub(crate) async fn fetch(
     Ok(Fetched { restores, specs })
 }
 
-/// The restore of a snapshot, and the specs of the services that write to its volumes. `earlier`: specs that count in
-/// place of the present ones.
-pub(crate) async fn plan(
+/// The restore of a snapshot, and the specs of the services that write to its volumes.
+async fn plan(
     session: &Session,
     (keeper, ListedSnapshot { found, .. }): &(Machine, ListedSnapshot),
     node: Option<&str>,
-    earlier: &[Value],
 ) -> Result<(Restore, Vec<Value>), CliError> {
     let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();
     let is_per_zone = restoring::service(session, name)
@@ -73,22 +73,12 @@ pub(crate) async fn plan(
         .client
         .get(Target::new("/shoal/v1/volumes").maybe("zone", zone))
         .await?;
-    let is_writer = |one: &Volume| match earlier {
-        [] => !one.is_left,
-        _ => {
-            !one.is_copy
-                && !one.slot().is_empty()
-                && earlier.iter().any(|spec| spec["Name"] == one.service)
-        }
-    };
-    known.retain(|one| is_writer(one) && found.volumes.contains(&name_of(one)));
+    known.retain(|one| !one.is_left && found.volumes.contains(&name_of(one)));
     let own = known
         .iter()
         .find(|one| one.service == name && one.slot() == slot);
     // The service after which the snapshot is named may have been removed since.
-    let has_gone = earlier.is_empty()
-        && !known.is_empty()
-        && restoring::service(session, name).await?.is_none();
+    let has_gone = !known.is_empty() && restoring::service(session, name).await?.is_none();
     let home = own
         .or(known.first().filter(|_| has_gone))
         .map(|one| one.node_id.as_str());
@@ -101,7 +91,7 @@ pub(crate) async fn plan(
             slots.push(other);
         }
     }
-    let (specs, mut volumes) = specs_and_volumes(session, &slots, earlier).await?;
+    let (specs, mut volumes) = specs_and_volumes(session, &slots).await?;
     volumes.retain(|one| found.volumes.contains(&one.volume.name));
     if volumes.is_empty() {
         let names = found.volumes.join(", ");
@@ -150,7 +140,6 @@ pub(crate) async fn plan(
         id: short_id(&found.name),
         taken_at: seconds_of(found),
         zone: zone.map(str::to_owned),
-        backup: None,
     };
     Ok((restore, specs))
 }
@@ -159,7 +148,6 @@ pub(crate) async fn plan(
 async fn specs_and_volumes(
     session: &Session,
     slots: &[(String, Option<u64>)],
-    earlier: &[Value],
 ) -> Result<(Vec<Value>, Vec<SavedVolume>), CliError> {
     let (mut specs, mut volumes) = (BTreeMap::new(), BTreeMap::new());
     for (name, slot) in slots {
@@ -168,16 +156,13 @@ async fn specs_and_volumes(
                 "there is no service {name}: deploy it first"
             )))
         };
-        let json = match earlier.iter().find(|spec| spec["Name"] == *name) {
-            Some(spec) => spec.clone(),
-            None => restoring::resumed(
-                restoring::service(session, name)
-                    .await?
-                    .ok_or_else(missing)?
-                    .spec
-                    .json(),
-            ),
-        };
+        let json = restoring::resumed(
+            restoring::service(session, name)
+                .await?
+                .ok_or_else(missing)?
+                .spec
+                .json(),
+        );
         let spec = &restoring::read(&json);
         let slot = slot.filter(|slot| *slot > 0 && !spec.mode.is_global() && !spec.mode.is_job());
         for saved in slot

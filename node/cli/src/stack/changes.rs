@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 use shoal_api_types::{
-    apps::stopped,
+    apps::{
+        request::{AppRequest, Change},
+        stopped,
+    },
     objects::{Service, spec},
 };
 use shoal_client::error::CliError;
@@ -16,7 +19,9 @@ use super::{
     services::{Resolve, StackService, pin_images},
     versions,
 };
-use crate::{plan::planned_change, registry::RegistryArgs, remove, session::Session};
+use crate::app::App;
+use crate::{plan::planned_change, registry::RegistryArgs, session::Session};
+use shoal_client::query::Target;
 
 /// What a deployment changes, in this order.
 pub(crate) struct Changes<'a> {
@@ -100,11 +105,6 @@ impl<'a> Changes<'a> {
         gone.chain(networks).chain(files).chain(services).collect()
     }
 
-    /// Whether a program or setting may run that has not run before.
-    pub(crate) fn is_update(&self) -> bool {
-        self.services.iter().any(StackService::is_new_version)
-    }
-
     /// Whether the service with this id gets other tasks.
     pub(crate) fn replaces(&self, id: &str) -> bool {
         self.services
@@ -119,63 +119,75 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// Makes the changes. Returns the ids of all services of the Compose files. If a change fails, the error says which
-    /// ones were made before.
+    /// Makes the changes. Returns the ids of all services of the Compose files.
     pub(crate) async fn make(
         mut self,
         session: &mut Session,
+        app: &App,
+        no_snapshot: bool,
         write: WriteArgs,
     ) -> Result<Vec<String>, CliError> {
-        let mut made = Vec::new();
-        let ids = self.make_each(session, write, &mut made).await;
-        ids.map_err(|error| match error {
-            CliError::Failed(message) if !made.is_empty() => CliError::failed(format!(
-                "{message}\nThe deployment is not complete. It has {}. Solve the problem and deploy again: that does \
-                 the rest.",
-                made.join(", ")
-            )),
-            other => other,
-        })
+        let mut request = self.request(session, write).await?;
+        request.options.no_snapshot = no_snapshot;
+        app.order(session, request, write).await?;
+        self.finish(session, write).await
     }
 
-    /// Makes the changes, and adds a few words about each to `made`.
-    async fn make_each(
+    /// Creates the networks, secrets and configs, which affects no service. Returns the order for the rest.
+    pub(crate) async fn request(
         &mut self,
         session: &mut Session,
         write: WriteArgs,
-        made: &mut Vec<String>,
-    ) -> Result<Vec<String>, CliError> {
-        for service in &self.gone {
-            let (id, name) = (service.id.as_str(), service.spec.name.as_str());
-            remove::part(session, "service", id, name, write).await?;
-            made.push(format!("removed service {name}"));
-        }
+    ) -> Result<AppRequest, CliError> {
         for (name, spec) in &self.networks {
             networks::create(session, name, spec, write).await?;
-            made.push(format!("created network {name}"));
         }
         for file in &self.files {
             if let Some(id) = file.put(session, write).await? {
                 refer(&mut self.services, file, &id);
-                made.push(format!("created {}", file.title()));
             }
         }
         // A new version of a service waits for a migration only if that has been ordered before.
         self.services
             .sort_by_key(|service| !is_awaited(&service.spec));
-        let mut ids = Vec::new();
-        for service in &self.services {
-            let known = service.id();
-            if let Some(id) = known.filter(|_| !service.is_changed()) {
-                ids.push(id.to_owned());
-                continue;
-            }
-            ids.push(service.put(session, write).await?);
-            let what = known.map_or("created", |_| "updated");
-            made.push(format!("{what} service {}", spec::name(&service.spec)));
-        }
+        let puts = self
+            .services
+            .iter()
+            .filter(|one| one.is_changed())
+            .map(StackService::change);
+        Ok(AppRequest {
+            changes: self
+                .gone
+                .iter()
+                .copied()
+                .map(Change::removal_of)
+                .chain(puts)
+                .collect(),
+            ..AppRequest::default()
+        })
+    }
+
+    /// Removes the versions of files that the order has left unused. Returns the same as [`Self::make`].
+    pub(crate) async fn finish(
+        self,
+        session: &mut Session,
+        write: WriteArgs,
+    ) -> Result<Vec<String>, CliError> {
         for file in &self.files {
             versions::remove_unused(session, file.kind(), &file.others, write).await?;
+        }
+        let mut ids = Vec::new();
+        for service in &self.services {
+            ids.push(match service.id() {
+                Some(id) => id.to_owned(),
+                None => {
+                    session
+                        .client
+                        .get::<Service>(Target::new("/services").segment(spec::name(&service.spec)))
+                        .await?
+                        .id
+                }
+            });
         }
         Ok(ids)
     }

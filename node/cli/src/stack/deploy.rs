@@ -11,6 +11,7 @@ use shoal_options::values::{WriteArgs, span};
 
 use super::{LoadStack, StackPlan, changes::Changes, dialects, services::Resolve, stack_services};
 use crate::{
+    app::{App, UndoArgs},
     plan as forecast,
     question::confirm,
     registry::RegistryArgs,
@@ -64,7 +65,7 @@ pub(crate) struct DeployArgs {
     #[command(flatten)]
     registry: RegistryArgs,
     #[command(flatten)]
-    undo: crate::undo::UndoArgs,
+    undo: UndoArgs,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -103,6 +104,8 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     let stack = &args.stack;
     let plan = read(session, load, &args.compose_file, stack)?;
+    let app = App::ready(session, stack).await?;
+    app.check_idle()?;
     let existing = stack_services(session, stack).await?;
     let changes = Changes::of(
         session,
@@ -125,10 +128,9 @@ pub(super) async fn run(
         "Deploy it with `stack deploy` from now on?",
         args.yes || !is_switch,
     )?;
-    if changes.is_update() {
-        args.undo.prepare(session, stack, &existing, true).await?;
-    }
-    let ids = changes.make(session, args.write).await?;
+    let ids = changes
+        .make(session, &app, args.undo.no_snapshot, args.write)
+        .await?;
     if !(args.wait || args.detach == Some(false)) || ids.is_empty() {
         return Ok(());
     }

@@ -15,7 +15,7 @@ mod versions;
 use clap::{Args, Subcommand};
 pub use files::FilePlan;
 pub use load::{LoadStack, StackPlan, load_stack};
-use shoal_api_types::objects::{File, Network, Service};
+use shoal_api_types::objects::Service;
 use shoal_client::{
     error::{CliError, each},
     query::{Filters, Target},
@@ -38,6 +38,7 @@ use super::{
     tasks,
     tasks::TaskListArgs,
 };
+use shoal_api_types::apps::request::{Change, ObjectKind};
 
 /// The label that marks the objects of a stack. Its value is the stack's name.
 pub(super) const STACK_LABEL: &str = "com.docker.stack.namespace";
@@ -155,36 +156,64 @@ session.out.line("The stack's networks, secrets and configs would be removed, to
 }
 
 /// Removes the services, secrets, configs and networks of a stack.
-pub(super) async fn remove_stack(
+async fn remove_stack(
     session: &mut Session,
     stack: &str,
     write: WriteArgs,
 ) -> Result<(), CliError> {
-    let mut services = stack_services(session, stack).await?;
-    let networks = networks::in_stack(session, stack).await?;
-    let secrets = files::in_stack(session, Kind::Secret, stack).await?;
-    let configs = files::in_stack(session, Kind::Config, stack).await?;
-    if services.is_empty() && secrets.is_empty() && configs.is_empty() && networks.is_empty() {
+    let (mut services, others) = (
+        stack_services(session, stack).await?,
+        other_objects(session, stack).await?,
+    );
+    if services.is_empty() && others.is_empty() {
         return session
             .out
             .note(&format!("Nothing found in stack: {stack}"));
     }
     services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
-    each(&services, async |service: &Service| {
-        let (id, name) = (service.id.as_str(), service.spec.name.as_str());
-        remove::part(session, "service", id, name, write).await
-    })
+    remove_all(
+        session,
+        &Vec::from_iter(services.iter().map(Change::removal_of)),
+        write,
+    )
     .await?;
-    for (kind, files) in [(Kind::Secret, &secrets), (Kind::Config, &configs)] {
-        each(files, async |file: &File| {
-            let (id, name) = (file.id.as_str(), file.spec.name.as_str());
-            remove::part(session, kind.word(), id, name, write).await
-        })
-        .await?;
+    remove_all(session, &others, write).await
+}
+
+/// The removals of a stack's secrets, configs and networks.
+pub(super) async fn other_objects(session: &Session, stack: &str) -> Result<Vec<Change>, CliError> {
+    let mut all = Vec::new();
+    for (kind, object) in [
+        (Kind::Secret, ObjectKind::Secret),
+        (Kind::Config, ObjectKind::Config),
+    ] {
+        all.extend(
+            files::in_stack(session, kind, stack)
+                .await?
+                .iter()
+                .map(|one| object.removal(&one.id, &one.spec.name)),
+        );
     }
-    each(&networks, async |network: &Network| {
-        let (id, name) = (network.id.as_str(), network.name.as_str());
-        remove::part(session, "network", id, name, write).await
+    all.extend(
+        networks::in_stack(session, stack)
+            .await?
+            .iter()
+            .map(|one| ObjectKind::Network.removal(&one.id, &one.name)),
+    );
+    Ok(all)
+}
+
+/// Makes removals one by one, as the docker client does.
+pub(super) async fn remove_all(
+    session: &mut Session,
+    removals: &[Change],
+    write: WriteArgs,
+) -> Result<(), CliError> {
+    each(removals, async |change: &Change| match change {
+        Change::Remove { kind, id, name } => {
+            remove::part(session, kind.word(), id, name, write).await
+        }
+        Change::Put { .. } => Ok(()),
     })
     .await
 }

@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 use shoal_api_types::{
-    apps::stopped,
+    apps::{request::Change, stopped},
     objects::{Service, spec},
     spec_defaults::ask_for_the_same,
 };
-use shoal_client::{error::CliError, query::Target};
-use shoal_options::values::WriteArgs;
+use shoal_client::error::CliError;
 use shoal_scheduler::spec::ServiceSpec;
 
 use crate::{pinning, plan::planned_change, registry::RegistryArgs, session::Session, x_shoal};
@@ -59,8 +58,6 @@ pub(super) async fn pin_images(
 
 /// A service of the Compose files, compared with the cluster.
 pub(super) struct StackService<'a> {
-    /// The name within the stack.
-    name: &'a str,
     /// The service as it is. None: it has to be created.
     known: Option<&'a Service>,
     /// The spec that it should have.
@@ -75,7 +72,7 @@ impl<'a> StackService<'a> {
     /// Compares a service of the Compose files with those that exist.
     pub(super) fn of(
         session: &mut Session,
-        (name, spec): &'a (String, Value),
+        (_, spec): &'a (String, Value),
         existing: &'a [Service],
         registry: RegistryArgs,
     ) -> Result<Self, CliError> {
@@ -87,7 +84,6 @@ impl<'a> StackService<'a> {
             x_shoal::clear_old_settings(&mut spec, known);
         }
         Ok(Self {
-            name,
             known,
             credentials: registry.header(session, &spec)?,
             must_send: registry.is_requested(),
@@ -102,20 +98,13 @@ impl<'a> StackService<'a> {
         (self.must_send && self.credentials.is_some()) || !self.known.is_some_and(is_same)
     }
 
-    /// Whether its new tasks differ from the present ones. A mere restart must not push the way back from an update away.
-    pub(super) fn is_new_version(&self) -> bool {
-        self.is_changed()
-            && self
-                .known
-                .is_none_or(|known| !crate::undo::is_same_version(known.spec.json(), &self.spec))
-    }
-
     pub(super) fn gets_new_tasks(&self) -> bool {
-        let forced = spec::of_service(&self.spec).task_template.force_update;
-        self.is_new_version()
-            || self.known.is_some_and(|known| {
-                stopped::is_stopped(&known.spec) || known.spec.task_template.force_update != forced
-            })
+        let new = spec::of_service(&self.spec);
+        self.known.is_none_or(|known| {
+            !known.spec.is_same_version(&new)
+                || stopped::is_stopped(&known.spec)
+                || known.spec.task_template.force_update != new.task_template.force_update
+        })
     }
 
     /// The change, for the agent to check.
@@ -128,41 +117,8 @@ impl<'a> StackService<'a> {
         self.known.map(|known| known.id.as_str())
     }
 
-    /// Creates or updates the service. Returns its id.
-    pub(super) async fn put(
-        &self,
-        session: &mut Session,
-        write: WriteArgs,
-    ) -> Result<String, CliError> {
-        let name = spec::name(&self.spec);
-        let (line, target) = match self.known {
-            Some(known) => {
-                let line = format!("Updating service {name} (id: {})", known.id);
-                (line, Target::update("/services", known, write))
-            }
-            None => {
-                let target = Target::new("/services/create").concern(write);
-                (format!("Creating service {name}"), target)
-            }
-        };
-        session.out.line(&line)?;
-        let written = session
-            .client
-            .post_with(&target, &self.spec, self.credentials.clone())
-            .await;
-        let written = written.map_err(|error| match error {
-            CliError::Failed(message) => {
-                let advice = match message.contains("out of sequence") {
-                    true => ": somebody else has changed it at the same time. Look at the change, and try again",
-                    false => "",
-                };
-                CliError::failed(format!("service {}: {message}{advice}", self.name))
-            }
-            other => other,
-        })?;
-        session.warn(&written)?;
-        self.id()
-            .map_or_else(|| written.id(), |id| Ok(id.to_owned()))
+    pub(super) fn change(&self) -> Change {
+        Change::put(self.known, self.spec.clone(), self.credentials.clone())
     }
 }
 

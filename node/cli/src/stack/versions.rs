@@ -79,10 +79,19 @@ pub(super) async fn remove_unused(
         let as_certificate = format!("\"shoal.certificate\":\"{name}\"");
         if !services.contains(id)
             && !services.contains(&as_certificate)
-            && !crate::undo::needs(session, version).await
+            && !is_of_earlier_version(session, version).await?
         {
             remove::part(session, kind.word(), id, name, write).await?;
         }
     }
     Ok(())
+}
+
+async fn is_of_earlier_version(session: &Session, file: &File) -> Result<bool, CliError> {
+    let record = crate::app::record_of(session, &file.spec.labels[super::STACK_LABEL]).await?;
+    Ok(record
+        .iter()
+        .flat_map(|one| &one.versions)
+        .flat_map(|version| &version.specs)
+        .any(|spec| spec.contains(&file.id)))
 }

@@ -45,6 +45,9 @@ enum Action {
         app: String,
         verb: Verb,
     },
+    Cancel {
+        app: String,
+    },
     Scale {
         service: String,
         replicas: u64,
@@ -111,6 +114,7 @@ impl Request {
                     };
                     return self.of_compose(app, words.split(' '));
                 }
+                Action::Cancel { app } => ("app cancel", Vec::new(), vec![app.clone()]),
                 Action::RemoveStack { stack } => ("stack rm", Vec::new(), vec![stack.clone()]),
                 Action::Scale { service, replicas } => (
                     "service scale --detach",

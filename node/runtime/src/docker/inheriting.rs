@@ -190,7 +190,7 @@ impl Watcher {
             .map(|fence| fence.lease);
         let modes = [host.network_mode, host.pid_mode, host.ipc_mode];
         let all = json!([
-            spec.template_hash(),
+            spec.task_hash(),
             mounts,
             host.binds,
             modes,

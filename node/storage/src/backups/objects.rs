@@ -99,6 +99,7 @@ pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) ->
             )),
         }
     }
+    contents.configs.extend(protections(shared, view));
     // Only this cluster needs the key for copies, and the sessions of browsers.
     for secret in secrets.values().filter(|secret| {
         !secret.spec.labels.contains_key(KEY_LABEL) && !secret.spec.labels.contains_key(PAGE_LABEL)
@@ -115,6 +116,27 @@ pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) ->
         }
     }
     contents
+}
+
+/// The protection of each app, as the config from which a cluster imports it. An app's history needs this cluster's snapshots.
+fn protections(shared: &Shared, view: &ClusterView) -> Vec<Value> {
+    let apps = shared.apps();
+    let named = apps
+        .iter()
+        .map(|(app, record)| (format!("{app}.copies"), &record.protection.0));
+    let missing = named.filter(|(name, options)| {
+        !options.is_empty() && view.configs.values().all(|one| one.spec.name != *name)
+    });
+    let specs = missing.map(|(name, options)| FileSpec {
+        name,
+        labels: options.clone(),
+        ..FileSpec::default()
+    });
+    let data = BASE64.encode("The labels are the options of shoal compose up --copies.\n");
+    specs
+        .filter(|spec| spec.validate().is_ok())
+        .map(|spec| json!({"Name": spec.name, "Labels": spec.labels, "Data": data}))
+        .collect()
 }
 
 /// Gives an order, and waits until the view shows its effect.

@@ -27,7 +27,11 @@ struct Record {
 }
 
 /// The file that lists these images, by their names in the specs of services.
-pub(super) struct Fetched(Mutex<PathBuf>);
+pub(super) struct Fetched {
+    file: Mutex<PathBuf>,
+    /// An undo needs the images of their earlier versions.
+    pub(super) apps: tokio::sync::watch::Sender<std::sync::Arc<shoal_scheduler::app::Apps>>,
+}
 
 /// The image of a service, and the one to which a rollback would return.
 pub(super) fn images_of(service: &ServiceView) -> impl Iterator<Item = String> {
@@ -41,11 +45,14 @@ pub(super) fn images_of(service: &ServiceView) -> impl Iterator<Item = String> {
 
 impl Fetched {
     pub(super) fn at(file: PathBuf) -> Self {
-        Self(Mutex::new(file))
+        Self {
+            file: Mutex::new(file),
+            apps: Default::default(),
+        }
     }
 
     pub(super) async fn add(&self, engine: &EngineImages, image: &str) {
-        let file = self.0.lock().await;
+        let file = self.file.lock().await;
         if let Ok(Some(found)) = engine.image(image).await {
             let mut records = read(&file);
             records.insert(
@@ -61,12 +68,19 @@ impl Fetched {
 
     /// Removes the images that no service has used for this long.
     pub(super) async fn prune(&self, engine: &EngineImages, view: &ClusterView, after: Duration) {
-        let file = self.0.lock().await;
+        let file = self.file.lock().await;
         let (before, now, mut kept) = (read(&file), wall_time::now().as_secs(), BTreeMap::new());
         if before.is_empty() {
             return;
         }
-        let used = view.services.values().flat_map(images_of);
+        let apps = self.apps.borrow().clone();
+        let earlier = Vec::from_iter(
+            apps.values()
+                .flat_map(|app| &app.versions)
+                .flat_map(|version| version.services())
+                .map(|spec| spec.task_template.container_spec.image),
+        );
+        let used = view.services.values().flat_map(images_of).chain(earlier);
         let used: BTreeSet<String> = used
             .flat_map(|image| [ImageName::of(&image).when_loaded(), image])
             .collect();

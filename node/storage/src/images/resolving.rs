@@ -2,9 +2,11 @@
 
 use shoal_runtime::docker::ImageName;
 use shoal_scheduler::{
-    spec::{check_image, namespace},
-    view::{ClusterView, ServiceView},
+    app,
+    spec::{ServiceSpec, check_image, namespace},
+    view::ClusterView,
 };
+use std::time::Duration;
 
 use super::{
     ImageServer,
@@ -30,6 +32,17 @@ impl ImageServer {
     /// The image that has this name on this machine, or else the newest one on other managers, or else the one that a
     /// service of this namespace uses. `None`: there is none, or each machine has to look for its own.
     pub async fn resolve(&self, image: &str, namespace: Option<&str>) -> Option<Resolved> {
+        self.resolve_for(None, image, namespace).await
+    }
+
+    /// The same for the app with this full name. It keeps its version, also while it is down, unless somebody has brought
+    /// a newer one, or has given the name to one that the app has left.
+    pub async fn resolve_for(
+        &self,
+        app: Option<&str>,
+        image: &str,
+        namespace: Option<&str>,
+    ) -> Option<Resolved> {
         let (view, name) = (self.calls.view.borrow().clone(), ImageName::of(image));
         if name.digest.is_some()
             || check_image(image).is_err()
@@ -55,18 +68,50 @@ impl ImageServer {
         let named = named
             .into_iter()
             .max_by_key(|(node, found)| (*node == view.this_node, found.created, *node));
-        if let Some((service, used)) = last_user(&view, &name, namespace) {
-            let service_wins = match &named {
-                Some((_, found)) if used.digest == Some(&found.digest) => false,
-                Some((_, found)) => self.is_outdated(image, found, service).await,
-                None => true,
+        let record = app
+            .and_then(|app| self.apps.borrow().get(app).cloned())
+            .unwrap_or_default();
+        let former = Vec::from_iter(
+            record
+                .former_images
+                .iter()
+                .filter(|one| ImageName::of(&one.image).tagged() == name.tagged()),
+        );
+        let used = last_use(&view, &name, |spec| {
+            app.is_some() && app::name_of(spec) == app
+        })
+        .or_else(|| {
+            former.last().map(|last| Use {
+                image: &last.image,
+                since: Duration::from_millis(last.until),
+                source: "that the app has last run".to_owned(),
+            })
+        })
+        // People of other namespaces could give the name the digest of any image.
+        .or_else(|| last_use(&view, &name, |spec| namespace::of(&spec.name) == namespace));
+        if let Some(used) = used {
+            let digest = ImageName::of(used.image).digest?;
+            let (is_older, is_left) = match &named {
+                Some((_, found)) if digest != found.digest => {
+                    let tagged_at =
+                        async { Some(self.engine.images()?.image(image).await.ok()??.tagged_at) }
+                            .await
+                            .unwrap_or(0);
+                    let is_left = former.iter().any(|one| {
+                        one.image.ends_with(&found.digest) && tagged_at <= one.until.into()
+                    });
+                    (self.is_outdated(found, tagged_at, &used).await, is_left)
+                }
+                _ => (false, false),
             };
-            if service_wins {
+            if named.is_none() || is_older || is_left {
                 return Some(Resolved {
-                    digest: used.digest?.to_owned(),
-                    source: format!("of service {}", service.spec.name),
+                    digest: digest.to_owned(),
+                    source: used.source,
                     is_built: named.as_ref().is_some_and(|(_, found)| found.is_built),
-                    older_on: named.map(|(node, _)| self.calls.name_of(node)),
+                    older_on: named
+                        .filter(|_| is_older)
+                        .map(|(node, _)| self.calls.name_of(node)),
                     newer_on: None,
                 });
             }
@@ -84,19 +129,23 @@ impl ImageServer {
     }
 
     /// Whether a version would downgrade a service. A user asks for an older build by giving it the name again.
-    async fn is_outdated(&self, image: &str, found: &Found, service: &ServiceView) -> bool {
-        let own = async { self.engine.images()?.image(image).await.ok()? }.await;
-        if found.is_built && own.is_some_and(|own| own.tagged_at > service.updated_at.as_millis()) {
+    async fn is_outdated(&self, found: &Found, tagged_at: u128, used: &Use<'_>) -> bool {
+        if found.is_built && tagged_at > used.since.as_millis() {
             return false;
         }
-        let used = self.find(&service.spec.container().image).await;
-        match used.iter().map(|(_, used)| used.created).max() {
+        match self
+            .find(used.image)
+            .await
+            .iter()
+            .map(|(_, used)| used.created)
+            .max()
+        {
             // Builds of the same second can't be told apart.
             Some(created) => {
                 created > found.created || (found.is_built && created == found.created)
             }
             // The machines with the service's version are down.
-            None => found.is_built && found.created.unsigned_abs() < service.updated_at.as_secs(),
+            None => found.is_built && found.created.unsigned_abs() < used.since.as_secs(),
         }
     }
 
@@ -135,18 +184,30 @@ impl ImageServer {
     }
 }
 
-/// The service that was last given a digest for this name. Services of other namespaces don't count: their people could
-/// give the name the digest of any image.
-fn last_user<'a>(
+/// An image with its digest, as a service has or had it.
+struct Use<'a> {
+    image: &'a str,
+    /// Wall time since 1970.
+    since: Duration,
+    /// See [`Resolved::source`].
+    source: String,
+}
+
+/// Of some services, the one that was last given a digest for this name.
+fn last_use<'a>(
     view: &'a ClusterView,
     name: &ImageName<'_>,
-    own: Option<&str>,
-) -> Option<(&'a ServiceView, ImageName<'a>)> {
-    let services = view
-        .services
-        .values()
-        .filter(|service| namespace::of(&service.spec.name) == own);
-    let users = services.map(|service| (service, ImageName::of(&service.spec.container().image)));
-    let users = users.filter(|(_, used)| used.digest.is_some() && used.tagged() == name.tagged());
-    users.max_by_key(|(service, _)| service.updated_at)
+    counts: impl Fn(&ServiceSpec) -> bool,
+) -> Option<Use<'a>> {
+    let users = view.services.values().filter(|service| {
+        let used = ImageName::of(&service.spec.container().image);
+        counts(&service.spec) && used.digest.is_some() && used.tagged() == name.tagged()
+    });
+    users
+        .max_by_key(|service| service.updated_at)
+        .map(|service| Use {
+            image: &service.spec.container().image,
+            since: service.updated_at,
+            source: format!("of service {}", service.spec.name),
+        })
 }

@@ -42,6 +42,7 @@ pub struct ImageServer {
     pub(super) calls: Calls,
     pub(super) cache: Arc<Cache>,
     pub(super) fetched: Arc<Fetched>,
+    pub(crate) apps: tokio::sync::watch::Sender<Arc<shoal_scheduler::app::Apps>>,
     receivers: Arc<Semaphore>,
     /// Each node gets one layer at a time.
     turns: Arc<InUse<NodeId, Mutex<()>>>,
@@ -63,6 +64,7 @@ impl ImageServer {
             calls,
             cache: fetcher.cache.clone(),
             fetched: fetcher.fetched.clone(),
+            apps: fetcher.fetched.apps.clone(),
             receivers: Arc::new(Semaphore::new(RECEIVERS_MAX)),
             turns: Arc::default(),
             stop,

@@ -205,7 +205,13 @@ pub(crate) async fn tidy(
     // During a check, this waits for a later round.
     let _alone = Reservation::of(shared, &[name.to_owned()], Duration::ZERO).await?;
     let listed = restic.list().await?;
-    let ids = outdated(&listed, needed);
+    let apps = shared.apps();
+    let of_versions = apps
+        .values()
+        .flat_map(|app| &app.versions)
+        .flat_map(|version| &version.snapshots)
+        .flat_map(|one| &one.ids);
+    let ids = outdated(&listed, &Vec::from_iter(of_versions.chain(needed).cloned()));
     locked(&shared.lasting).insert(name.to_owned(), listed.len() - ids.len());
     match ids.as_slice() {
         [] => Ok(()),

@@ -176,6 +176,19 @@ pub(crate) async fn fetch(
     restored
 }
 
+/// The id of the snapshot that a complete partial copy of these volumes has.
+pub(crate) async fn fetched(
+    shared: &Shared,
+    volumes: &[SavedVolume],
+) -> Result<Option<String>, CopyFailure> {
+    let partial = shared
+        .engine
+        .volume(&partial_name(volumes))
+        .await
+        .map_err(|refusal| shared.engine_failure(refusal))?;
+    Ok(partial.and_then(|partial| fs::read_to_string(partial.data.join(FETCHED)).ok()))
+}
+
 /// Gives the volumes that were fetched from the snapshot with this id their real names. Returns the snapshot with the data
 /// that they replace, if there is any. `origin`: see `origin.rs`.
 pub(crate) async fn place(
@@ -209,7 +222,10 @@ pub(crate) async fn place(
         check_unused(shared, name, true).await?;
     }
     let aside = set_aside(shared, slot, volumes, true).await?;
+    // After an interruption, a second attempt must not swap the folders back.
     origin::note(shared, slot, origin)
+        .and_then(|()| fs::remove_file(partial.data.join(FETCHED)))
+        .and_then(|()| fs::File::open(&partial.data)?.sync_all())
         .map_err(|error| shared.file_failure(&partial.name, &error))?;
     for saved in volumes {
         let name = &saved.volume.name;

@@ -3,8 +3,10 @@
 //! The orders go through the same functions as real ones, so the same rules apply. Each order changes a copy of the
 //! desired state, so that a service can use a network that an earlier order creates.
 
+use super::draft::Draft;
 use super::{draft_order, person_and_order, signing};
 use crate::{
+    access::GrantId,
     order::{Command, Order, OrderError},
     peer::{Knowledge, Outbox},
 };
@@ -16,16 +18,25 @@ pub(in crate::peer) fn run(
     out: &mut Outbox,
     orders: Vec<Order>,
 ) -> Result<Vec<String>, (usize, OrderError)> {
-    let desired = &known.desired;
-    let before = (desired.registry.clone(), desired.catalog.clone());
-    let orders = orders.into_iter().enumerate();
-    let warnings = orders.map(|(number, order)| {
-        let warnings = apply(known, out, order);
-        warnings.map_err(|why| (number, why))
-    });
-    let warnings: Result<Vec<Vec<String>>, _> = warnings.collect();
+    rehearse(known, |known| {
+        let orders = orders.into_iter().enumerate();
+        let warnings =
+            orders.map(|(number, order)| apply(known, out, order).map_err(|why| (number, why)));
+        warnings
+            .collect::<Result<Vec<_>, _>>()
+            .map(|all| all.concat())
+    })
+}
+
+/// Runs a function that calls [`pretend`], and then takes its changes back.
+pub(super) fn rehearse<T>(known: &mut Knowledge, work: impl FnOnce(&mut Knowledge) -> T) -> T {
+    let before = (
+        known.desired.registry.clone(),
+        known.desired.catalog.clone(),
+    );
+    let result = work(known);
     (known.desired.registry, known.desired.catalog) = before;
-    warnings.map(|warnings| warnings.concat())
+    result
 }
 
 /// Carries out an order in memory only. Returns its warnings.
@@ -58,16 +69,25 @@ fn apply(known: &mut Knowledge, out: &mut Outbox, order: Order) -> Result<Vec<St
             ));
         }
     };
+    pretend(known, out, by, order).map(|draft| draft.warnings)
+}
+
+/// Drafts an order, and applies it in memory. Call this only within [`rehearse`].
+pub(super) fn pretend(
+    known: &mut Knowledge,
+    out: &mut Outbox,
+    by: Option<GrantId>,
+    order: Order,
+) -> Result<Draft, OrderError> {
     let draft = draft_order(known, out, by, order)?;
-    let wall = known.clock.now.wall;
-    let desired = &mut known.desired;
-    let draft = signing::drafted(desired, by, draft, wall)?;
-    for signed in desired.registry.prepare_drafted(draft.writes) {
+    let (wall, desired) = (known.clock.now.wall, &mut known.desired);
+    let drafted = signing::drafted(desired, by, draft.clone(), wall)?;
+    for signed in desired.registry.prepare_drafted(drafted.writes) {
         let key = signed.write.key.clone();
         desired.registry.apply(signed);
         desired.catalog.refresh(&desired.registry, &[key].into());
     }
-    Ok(draft.warnings)
+    Ok(draft)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //!
 //! An order never starts or stops a task itself, and its writes count only when they are on this node's disk.
 
+pub(super) mod app;
 mod cluster;
 pub(super) mod concern;
 mod conflicts;
@@ -50,6 +51,7 @@ use crate::{
 
 /// The maximum size of a write without its payload, in bytes: key, clock and signature.
 const OVERHEAD_BYTES: usize = 64 * 1024;
+const PAYLOAD_BYTES_MAX: usize = WRITE_BYTES_MAX - OVERHEAD_BYTES;
 
 impl Outbox {
     /// Processes requests until one of them writes something.
@@ -118,6 +120,19 @@ impl Outbox {
                 let writes = moving::handover(&known.desired, &homes, to);
                 self.write_homes(known, writes);
             }
+            WriteRequest::Step(_) | WriteRequest::Protect(_) if is_demoted => {}
+            WriteRequest::Step(report) => {
+                let writes = app::progress::writes_of(known, self, *report);
+                self.write_homes(known, writes);
+            }
+            WriteRequest::Protect(order) => {
+                match draft_order(known, self, None, Command::App(order)) {
+                    Ok(draft) => self.write_homes(known, draft.writes),
+                    Err(error) => {
+                        tracing::warn!(%error, "can't turn on the automatic restores of an app")
+                    }
+                }
+            }
             WriteRequest::Takeover(takeover) => {
                 let writes = copies::takeover(&known.desired, &takeover);
                 self.write_homes(known, writes);
@@ -145,7 +160,11 @@ impl Outbox {
             Command::Order(order) => person_and_order(order.into()),
             command => person_and_order(command),
         };
-        let draft = draft_order(known, self, by, order)?;
+        let is_direct = matches!(order, Command::Order(_));
+        let mut draft = draft_order(known, self, by, order)?;
+        if is_direct {
+            app::direct::complete(known, self, &mut draft)?;
+        }
         restored::choose_generation(&mut known.desired, &mut known.leased, self);
         let drafted = signing::drafted(&mut known.desired, by, draft, known.clock.now.wall)?;
         match signing::needs_signature(&known.desired, &drafted) {
@@ -168,7 +187,10 @@ impl Outbox {
                 id,
                 warnings,
             }) => {
-                let writes = known.desired.registry.prepare_drafted(writes);
+                let writes = match app::deferring::sign(&mut known.desired, writes) {
+                    Ok(writes) => writes,
+                    Err(error) => return self.answer_order(ticket, Err(error)),
+                };
                 let origin = Origin::Order {
                     ticket,
                     concern,
@@ -225,6 +247,8 @@ fn draft_order(
             )?;
             token::draft_token(&known.desired, &known.clock, id, record, &terms)
         }
+        Command::App(order) => app::draft(known, out, by, *order),
+        Command::Cancel { app, force } => app::progress::draft_cancel(known, out, by, &app, force),
         Command::By(..) => Err(second_person()),
     };
     let draft = draft.map_err(|error| signing::hide_foreign_names(&known.desired, by, error))?;
@@ -342,7 +366,7 @@ fn second_person() -> OrderError {
 
 /// Refuses a draft if one of its payloads is too large for an entry of the registry.
 fn check_size(draft: &Draft) -> Result<(), OrderError> {
-    let limit = WRITE_BYTES_MAX - OVERHEAD_BYTES;
+    let limit = PAYLOAD_BYTES_MAX;
     let sizes = draft
         .writes
         .iter()

@@ -139,7 +139,11 @@ pub(super) fn draft_update(
     let is_job = spec.mode.is_job();
     // `docker stack deploy` sends all services each time. Unchanged jobs must not run again.
     let runs_again = is_job && !service.has_the_runs_of(&spec);
-    let changes_tasks = !is_job && spec.template_hash() != service.template;
+    let templates =
+        service
+            .kept_templates
+            .after(&service.spec, &spec, known.desired.all_know_apps());
+    let changes_tasks = !is_job && templates.of(&spec) != service.template;
     let is_unfinished = service.unfinished().is_some();
     let kind = match spec_json {
         Some(_) => UpdateKind::Update,
@@ -164,7 +168,10 @@ pub(super) fn draft_update(
         ..service.record.clone()
     };
     let key = Key::of(kind::SERVICE, spec.name.clone());
-    let payload = known.desired.json_over(&key, &record);
+    let payload = known
+        .desired
+        .json_over(&key, &record)
+        .map(|json| templates.written_into(json));
     let mut draft = Draft::one(key, payload, id.to_string());
     if !is_job || runs_again {
         draft

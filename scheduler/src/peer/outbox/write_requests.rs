@@ -8,7 +8,8 @@ use shoal_membership::{NodeId, PublicKey, Signature};
 
 use super::Outbox;
 use crate::{
-    order::{Command, OrderError, WriteConcern},
+    app::JobOutput,
+    order::{AppOrder, Command, OrderError, WriteConcern},
     payload::Restore,
     peer::{
         Input, JoinDenied, Ticket,
@@ -39,7 +40,7 @@ pub(crate) enum Origin {
         key: Key,
         payload: Option<Vec<u8>>,
     },
-    /// The end of a move or a restore. If it fails, `running/` requests it again.
+    /// The end of a move, a restore or a step. If it fails, its part requests it again.
     Handover,
 }
 
@@ -72,6 +73,28 @@ pub(crate) enum WriteRequest {
     },
     /// This node has restored a copy of volumes, and becomes their home. All homes change in one write to the disk.
     Takeover(Box<Takeover>),
+    /// This node has worked on a step of an operation.
+    Step(Box<StepReport>),
+    /// This node gives an app the protection that its owner has asked for.
+    Protect(Box<AppOrder>),
+}
+
+/// See [`WriteRequest::Step`]. It has no effect if the operation has gone on meanwhile.
+#[derive(Debug)]
+pub(crate) struct StepReport {
+    pub(crate) app: String,
+    /// The id of the operation, and the index of the step.
+    pub(crate) step: (u32, usize),
+    pub(crate) progress: Progress,
+}
+
+/// What has become of a step. The texts are for users.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// It is done. For a step about data: on this node.
+    Done(JobOutput, NodeId),
+    Waits(String),
+    Failed(String),
 }
 
 /// See [`WriteRequest::Takeover`].
@@ -188,7 +211,10 @@ impl Outbox {
             WriteRequest::Machine { key, .. } => {
                 tracing::warn!(%key, "the queue of writes is full: dropping a finding of this node");
             }
-            WriteRequest::Handover { .. } | WriteRequest::Takeover(_) => {}
+            WriteRequest::Handover { .. }
+            | WriteRequest::Takeover(_)
+            | WriteRequest::Step(_)
+            | WriteRequest::Protect(_) => {}
         }
     }
 

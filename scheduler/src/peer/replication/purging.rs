@@ -82,7 +82,8 @@ impl Purging {
             .take(PURGED_MAX)
             .map(|(hash, _)| *hash)
             .collect();
-        if !ripe.is_empty() {
+        // Other nodes would take the writes that wait in an operation for outdated.
+        if !ripe.is_empty() && known.desired.operations().next().is_none() {
             tracing::debug!(
                 count = ripe.len(),
                 "purging tombstones that all members have held"

@@ -109,14 +109,21 @@ impl Running {
         // While its engine did not answer, this node has kept the tasks of global services. Even so, it takes its share
         // of the other tasks now.
         known.placing.has_returned |= before.has_lost_engine() && !facts.has_lost_engine();
-        if can_start_more && !known.tasks.refusals.is_empty() {
+        if can_start_more {
+            self.withdraw_refusals(known, out);
+        }
+        introducing::facts_changed(&known.desired, &mut known.config, out, facts);
+    }
+
+    /// Lets this node try its refused slots again, because a cause is gone.
+    pub(crate) fn withdraw_refusals(&mut self, known: &mut Knowledge, out: &mut Outbox) {
+        if !known.tasks.refusals.is_empty() {
             for slot in std::mem::take(&mut known.tasks.refusals).keys() {
                 self.restarts.forget_refusals(slot);
             }
             publishing::refusals_changed(&mut known.revisions, out);
             self.look_again_at = Some(known.clock.now.monotonic);
         }
-        introducing::facts_changed(&known.desired, &mut known.config, out, facts);
     }
 
     /// Handles a task that ended without being stopped. If this node can't run it, the node refuses the slot for a

@@ -296,7 +296,8 @@ impl Running {
                     self.stop_in_order(known, out, task, why);
                 }
             }
-            Action::Start { slot, .. } if self.is_frozen(&slot) => {}
+            Action::Start { slot, .. }
+                if self.is_frozen(&slot) || known.desired.withholds_tasks(slot.0) => {}
             Action::Start {
                 slot,
                 takes_over: true,

@@ -41,6 +41,15 @@ impl Running {
         for id in tasks {
             self.stop_in_order(known, out, id, "its data moves to another node");
         }
+        let restored = known.tasks.own.live().filter(|task| {
+            known
+                .desired
+                .stopping_operation(task.report.service)
+                .is_some()
+        });
+        for id in Vec::from_iter(restored.map(|task| task.report.id)) {
+            self.stop_in_order(known, out, id, "its app's data is being restored");
+        }
     }
 
     /// Takes the next steps with the copies of volumes.

@@ -94,6 +94,13 @@ pub(super) fn wishes(
             });
         }
     }
+    // A move would hand over the data from before the restore.
+    wishes.retain(|wish| {
+        wish.group
+            .slots
+            .iter()
+            .all(|slot| desired.stopping_operation(slot.0).is_none())
+    });
     wishes
 }
 

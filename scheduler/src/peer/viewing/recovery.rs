@@ -27,6 +27,7 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             name: copies::name_of(desired, &slot, &group),
             services: group.slots.iter().map(|slot| slot.0).collect(),
             home: group.from.to_string(),
+            is_tied: group.tie(desired).is_some(),
             mirror: super::mirrors::state_of(known, &group),
             volumes: group.volumes.into_keys().collect(),
             step: situation.step(),
@@ -88,9 +89,29 @@ pub(in crate::peer) fn prospect(known: &Knowledge, slot: &SlotKey) -> Option<Str
     Some(assessment.situation.prospect())
 }
 
+/// Says why slots wait for their data.
+pub(super) fn explain_pending(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
+    explain_failed_homes(known, pending);
+    for (id, service) in known.desired.catalog.services() {
+        if let Some((app, operation)) = known.desired.stopping_operation(*id) {
+            pending.retain(|one| one.service != *id);
+            let slots = known
+                .placing
+                .slots
+                .keys()
+                .filter(|slot| slot.0 == *id && !service.spec.mode.is_job());
+            pending.extend(slots.map(|&(service, slot)| PendingSlot {
+                service,
+                slot,
+                reason: operation.words(app),
+            }));
+        }
+    }
+}
+
 /// Gives the slots whose home has failed the words of the rule. Placement knows no copies, and would advise users to
 /// start without the data.
-pub(super) fn explain_pending(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
+fn explain_failed_homes(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
     for copied in copies::copied_groups(&known.desired) {
         let (situation, group) = (Assessment::of(known, &copied).situation, &copied.1);
         if situation.home == Home::Healthy {

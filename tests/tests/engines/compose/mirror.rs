@@ -42,8 +42,11 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
         &format!("shoal stack deploy --resolve-image never -c - other <<'END'\n{stack}\nEND"),
     )
     .refused(&["m3: its disk has"]);
-    app.on(3, "rm filler; ! shoal config inspect safe.copies")
-        .ok();
+    app.on(
+        3,
+        "rm filler; ! shoal service inspect safe_db | grep shoal.mirror",
+    )
+    .ok();
     app.sh("c up -d --mirror");
     wait_for_disks(&app, 1, 3);
     write(&app, 1, "b");

@@ -13,6 +13,7 @@ mod identity;
 mod keeping;
 mod mirror;
 mod newest;
+mod operations;
 mod recovery;
 mod upgrade;
 

@@ -29,6 +29,8 @@ pub(super) struct App<'a> {
     pub(super) volumes: Vec<&'a VolumeStatus>,
     /// The mirrors, by the names of their volumes.
     pub(super) mirrors: BTreeMap<&'a str, &'a MirrorState>,
+    /// Whether another app keeps its data on its machine.
+    pub(super) is_tied: bool,
     /// How many folders and volumes its copies and backups leave out.
     left_out: usize,
 }
@@ -70,6 +72,10 @@ impl<'a> App<'a> {
         for volume in &protection.volumes {
             add(&volume.service, &|app| {
                 app.volumes.push(volume);
+                app.is_tied |= recovery
+                    .copied
+                    .iter()
+                    .any(|one| one.is_tied && one.volumes.contains(&volume.name));
                 app.mirrors
                     .extend(Some(volume.name.as_str()).zip(recovery.mirror_of(&volume.name)));
             });

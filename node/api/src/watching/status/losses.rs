@@ -146,7 +146,13 @@ impl Death<'_> {
                     writes: age.max(settings.every.as_secs()),
                 }))
             });
-        losses.min()
+        losses.min().map(|loss| {
+            if app.is_tied {
+                loss.min(Loss::OnlyMachine)
+            } else {
+                loss
+            }
+        })
     }
 
     fn tasks(&self, app: &App<'_>) -> Option<Loss> {

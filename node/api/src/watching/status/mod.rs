@@ -94,6 +94,7 @@ pub(crate) async fn get(
     });
     let unwatched = zone::unwatched(&handle, &view).await?;
     status.apps = apps::describe(&view, &apps, &sites, now);
+    crate::apps::records::add_to_status(&handle, &mut status);
     for node in view
         .nodes
         .values()

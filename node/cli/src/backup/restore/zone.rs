@@ -23,7 +23,7 @@ pub(super) async fn restore(
     crate::zone::check_followed(session, zone).await?;
     let (repository, _) = args.repository.read(session).await?;
     let wanted = args.backup.clone().or(interrupted(session, zone).await?);
-    let (id, mut contents) =
+    let (_, mut contents) =
         choosing::choose(session, &repository, wanted.as_deref(), Some(zone)).await?;
     select(session, &mut contents, &args.services).await?;
     let all = restoring::machines(session).await?;
@@ -51,12 +51,12 @@ pub(super) async fn restore(
         ))));
     }
     for one in &mut restores {
-        (one.zone, one.backup) = (Some(zone.to_owned()), Some(id.clone()));
+        one.zone = Some(zone.to_owned());
     }
+    let app = crate::app::App::ready(session, &format!("restore-{zone}")).await?;
     stage(session, &mut restores, &all, args.rate).await?;
     restoring::fetch(session, &restores).await?;
-    restoring::replace_volumes(session, &restores, &[]).await?;
-    restoring::start(session, &restores, &[]).await?;
+    restoring::put_in_place(session, &app, &restores, &[]).await?;
     match restores.len() == contents.parts.len() {
         true => Ok(()),
         false => Err(CliError::failed(format!(
@@ -65,7 +65,7 @@ pub(super) async fn restore(
     }
 }
 
-/// The backup of a restore of this zone that has not finished. A newer one may have the very data that it was to replace.
+/// The backup of a restore of this zone that an earlier release has not finished. A newer one may have the very data that it was to replace.
 async fn interrupted(session: &Session, zone: &str) -> Result<Option<String>, CliError> {
     let services = restoring::services_of(session, None).await?;
     let mut labels = services.iter().map(|one| &one.spec.labels);

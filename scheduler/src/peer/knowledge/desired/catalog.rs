@@ -13,6 +13,7 @@ use shoal_membership::NodeId;
 pub(crate) use super::homes::{name_of_slot, slot_of_name};
 use super::zones::{self, ZoneData};
 use super::{
+    apps,
     copies::CopyRecords,
     files::Files,
     homes::read_home,
@@ -20,6 +21,7 @@ use super::{
 };
 use crate::spec::zone;
 use crate::{
+    app::Apps,
     payload::{NetworkRecord, VolumeHome},
     ports::{self, PublishedPorts},
     reconcile::SlotKey,
@@ -64,6 +66,7 @@ pub(crate) struct Catalog {
     homes: BTreeMap<SlotKey, VolumeHome>,
     copies: CopyRecords,
     networks: BTreeMap<NetworkId, NetworkRecord>,
+    apps: Arc<Apps>,
     files: Files,
     cluster: ClusterSpec,
     is_locked: bool,
@@ -262,6 +265,10 @@ impl Catalog {
         self.zones.len() > 1 || !self.per_zone.is_empty()
     }
 
+    pub(crate) fn apps(&self) -> &Arc<Apps> {
+        &self.apps
+    }
+
     pub(crate) fn zone_data(&self) -> &ZoneData {
         &self.zone_data
     }
@@ -367,6 +374,7 @@ impl Catalog {
                 _ => {}
             }
         }
+        self.refresh_apps(registry, changed);
         if touched.trust {
             self.refresh_roster(registry);
         }
@@ -445,6 +453,20 @@ impl Catalog {
                 tracing::warn!(%key, %error, "ignoring a service: its entry is not valid, or this version can't read it");
             }
             _ => {}
+        }
+    }
+
+    fn refresh_apps(&mut self, registry: &Registry, changed: &BTreeSet<Key>) {
+        for name in BTreeSet::from_iter(
+            changed
+                .iter()
+                .filter_map(|key| apps::concerned_by(&self.files, key)),
+        ) {
+            let all = Arc::make_mut(&mut self.apps);
+            match apps::read(registry, &self.files, &name) {
+                Some(record) => all.insert(name, Arc::new(record)),
+                None => all.remove(&name),
+            };
         }
     }
 

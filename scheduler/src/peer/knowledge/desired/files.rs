@@ -162,12 +162,17 @@ fn is_entry_of(key: &Key, record: &FileRecord) -> bool {
     key.name == record.spec.name || key.name == record.id.to_string()
 }
 
+/// The contents of a file. `None`: some pieces are missing.
+pub(super) fn contents_in(registry: &Registry, record: &FileRecord) -> Option<Contents> {
+    let pieces = (0..record.pieces.min(PIECES_MAX)).map(|piece| piece_key(record.id, piece));
+    let pieces: Option<Vec<_>> = pieces.map(|key| registry.read(&key)).collect();
+    pieces.map(Contents::new)
+}
+
 impl Desired {
-    /// The contents of a file. `None`: some pieces are missing.
+    /// See [`contents_in`].
     pub(crate) fn contents_of(&self, record: &FileRecord) -> Option<Contents> {
-        let pieces = (0..record.pieces.min(PIECES_MAX)).map(|piece| piece_key(record.id, piece));
-        let pieces: Option<Vec<_>> = pieces.map(|key| self.registry.read(&key)).collect();
-        pieces.map(Contents::new)
+        contents_in(&self.registry, record)
     }
 
     /// The key of a secret's contents, sealed to each node that can open it. Concurrent writes are merged.

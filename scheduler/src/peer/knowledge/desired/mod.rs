@@ -6,6 +6,7 @@
 //!
 //! Nothing here knows which nodes are alive, or where tasks run.
 
+pub(in crate::peer) mod apps;
 mod authority;
 pub(in crate::peer) mod catalog;
 pub(crate) mod copies;
@@ -17,6 +18,7 @@ pub(in crate::peer) mod returning;
 pub(in crate::peer) mod runs;
 pub(in crate::peer) mod service;
 mod subnets;
+mod templates;
 pub(in crate::peer) mod zones;
 
 use serde::{Serialize, de::DeserializeOwned};

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 
+use super::templates::KeptTemplates;
 use super::zones::{ZoneData, is_zoned, zoned};
 use crate::{
     job::Job,
@@ -25,6 +26,7 @@ pub(crate) struct Service {
     pub(crate) spec_json: Arc<str>,
     pub(crate) previous_json: Option<Arc<str>>,
     pub(crate) template: u64,
+    pub(crate) kept_templates: KeptTemplates,
     pub(crate) previous: Option<Previous>,
     pub(crate) version: u64,
     /// The first version with the present spec. Later ones differ only in the progress of its update.
@@ -100,7 +102,7 @@ impl Service {
             spec: self.spec.clone(),
             template: self.template,
         };
-        self.template = spec.template_hash();
+        self.template = self.kept_templates.of(&spec);
         self.spec = Arc::new(spec);
         self.spec_json = spec_json;
         // As on Swarm, users can't roll back to the failed spec. It is only kept to recognise its tasks.
@@ -196,17 +198,19 @@ pub(super) fn read_service(
         0 | 1 => record.update,
         _ => record.update.or(Some(UpdateKind::Update)),
     };
+    let kept_templates = KeptTemplates::read(payload);
     let mut service = Service {
         previous: previous.as_ref().map(|(spec, _)| Previous {
-            template: spec.template_hash(),
+            template: kept_templates.of(spec),
             spec: Arc::new(spec.clone()),
         }),
         previous_json: record.previous_spec.as_ref().map(|spec| spec.get().into()),
         // Each request to run a job has its own template, so that new tasks start.
         template: match spec.mode.is_job() {
             true => Job::template(spec.template_hash(), update),
-            false => spec.template_hash(),
+            false => kept_templates.of(&spec),
         },
+        kept_templates,
         job,
         timetable: schedule.map(|schedule| {
             Arc::new(Timetable {

@@ -36,6 +36,8 @@ pub(crate) struct Life {
     pub(crate) leaves_cluster: bool,
     /// Whether this node has data that needs a last copy before the node stops.
     pub(crate) owes_last_copy: bool,
+    /// Whether the driver has asked for the jobs of operations.
+    pub(crate) does_app_jobs: bool,
     /// While this node is idle: the next deadline of all parts except membership (monotonic). See `polling.rs`.
     pub(crate) idle_until: Option<Duration>,
 }
@@ -54,6 +56,7 @@ impl Life {
             stopping: None,
             leaves_cluster: false,
             owes_last_copy: false,
+            does_app_jobs: false,
             idle_until: None,
         }
     }

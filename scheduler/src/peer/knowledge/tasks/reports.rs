@@ -167,6 +167,21 @@ impl Knowledge {
         live.map(|task| (task.service, task.slot)).collect()
     }
 
+    /// The tasks of this node and of all whose reports count, each with its node.
+    pub(crate) fn all_tasks(&self) -> impl Iterator<Item = (NodeId, &TaskReport)> {
+        let others = self
+            .tasks
+            .reports
+            .iter()
+            .filter(|(node, reports)| self.holds(node, reports));
+        let others = others.flat_map(|(node, reports)| reports.all().map(|task| (*node, &**task)));
+        self.tasks
+            .own
+            .all()
+            .map(|task| (self.me(), &task.report))
+            .chain(others)
+    }
+
     /// Whether a node's report of its tasks still counts.
     pub(crate) fn holds(&self, node: &NodeId, reports: &Reports) -> bool {
         let now = self.clock.now.monotonic;

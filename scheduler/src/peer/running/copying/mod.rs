@@ -153,6 +153,17 @@ impl Copying {
         }
     }
 
+    /// Whether a finding says that the fault of a volume is gone.
+    pub(crate) fn mends_volume(&self, finding: &Finding) -> bool {
+        let Finding::DiskFaults(left) = finding else {
+            return false;
+        };
+        self.machine
+            .faults
+            .iter()
+            .any(|old| old.volume.is_some() && left.iter().all(|one| one.volume != old.volume))
+    }
+
     /// The groups that get their last copy, or have it. No task may write to their volumes.
     pub(super) fn frozen(&self) -> impl Iterator<Item = &Group> {
         self.taking.frozen()

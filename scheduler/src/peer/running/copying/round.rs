@@ -179,8 +179,16 @@ impl Round {
         (slot, group, settings): Copied<'_>,
     ) -> (Vec<LastCopy>, Option<String>) {
         let desired = &known.desired;
-        if self.served.len() < settings.count {
-            let missing = settings.count - self.served.len();
+        // Further copies follow when more machines join.
+        let others = desired
+            .catalog
+            .roster()
+            .keys()
+            .chain(desired.catalog.evicted().keys())
+            .filter(|node| **node != known.me() && desired.may_keep_data(node, slot.0));
+        let wanted = others.take(settings.count).count().max(1);
+        if self.served.len() < wanted {
+            let missing = wanted - self.served.len();
             let keepers = if desired.catalog.per_zone().contains(&slot.0) {
                 "nodes in the zone"
             } else {
@@ -188,8 +196,7 @@ impl Round {
             };
             let few = || {
                 format!(
-                    "{missing} of {} copies can't be made: there are too few other {keepers}, or some are down",
-                    settings.count
+                    "{missing} of {wanted} copies can't be made: there are too few other {keepers}, or some are down"
                 )
             };
             return (self.served, Some(self.trouble.unwrap_or_else(few)));

@@ -1,0 +1,119 @@
+//! `shoal compose undo`: orders an app to go back to an earlier version, with its data.
+
+use serde_json::Value;
+use shoal_api_types::{
+    apps::request::{AppRequest, Change},
+    objects::spec,
+};
+use shoal_client::error::CliError;
+use shoal_scheduler::{app::OperationKind, order::AppOptions};
+
+use super::waiting;
+use crate::{
+    app::{self, App},
+    plan,
+    question::confirm,
+    restoring,
+    revisions::Revisions,
+    session::Session,
+};
+
+/// Users must confirm an undo that takes back the writes of more milliseconds. Later updates may have had no snapshot.
+const ASK_AFTER_MS: u64 = 3_600_000;
+
+#[derive(clap::Args, Debug)]
+pub(super) struct UndoArgs {
+    /// Don't ask before going back more than an hour
+    #[arg(short, long)]
+    yes: bool,
+    /// A version that `shoal app history` lists [default: the last one]
+    #[arg(long, value_name = "VERSION")]
+    to: Option<u64>,
+}
+
+pub(super) async fn run(
+    session: &mut Session,
+    name: &str,
+    args: &UndoArgs,
+    is_plan: bool,
+) -> Result<(), CliError> {
+    let app = App::ready(session, name).await?;
+    app.check_idle()?;
+    let version = app
+        .record
+        .versions
+        .iter()
+        .rfind(|one| args.to.is_none_or(|number| one.number == number));
+    let version = version.ok_or_else(|| {
+        CliError::failed(match args.to {
+            Some(number) => format!("{name} has no version {number}: see shoal app history {name}"),
+            None => format!(
+                "{name} has no update to undo. Only updates of apps with copies can be undone"
+            ),
+        })
+    })?;
+    let present = restoring::services_of(session, Some(name))
+        .await
+        .map_err(|error| {
+            CliError::failed(format!("{error}\nIf the app is down, type `up -d` first"))
+        })?;
+    let specs: Vec<Value> = version
+        .specs
+        .iter()
+        .filter_map(|json| Some(restoring::resumed(&json.parse().ok()?)))
+        .collect();
+    let added = present.iter().filter(|one| {
+        one.spec.stack() == Some(name)
+            && one.spec.served_volume().is_none()
+            && specs.iter().all(|spec| spec::name(spec) != one.spec.name)
+    });
+    let mut changes = Vec::from_iter(added.map(Change::removal_of));
+    changes.extend(specs.into_iter().map(|spec| {
+        Change::put(
+            present
+                .iter()
+                .find(|one| one.spec.name == spec::name(&spec)),
+            spec,
+            None,
+        )
+    }));
+    let age = app::age_of(session, version).to_lowercase();
+    if let Some(good) = app
+        .record
+        .versions
+        .iter()
+        .rfind(|one| one.ran_well && !version.ran_well)
+    {
+        session.out.note(&format!("warning: version {} did not run well. The last one that did: shoal compose -p {name} undo --to {}", version.number, good.number))?;
+    }
+    if is_plan {
+        session.out.note(&format!("warning: the app would get its data of {age}, and lack all later writes. The present data would be kept as a snapshot"))?;
+        return plan::show(session, plan::of_services(&changes)).await;
+    }
+    plan::check(session, plan::of_services(&changes)).await?;
+    session
+        .out
+        .note(&format!("Going back to the version and the data of {age}"))?;
+    let is_recent = (session.now)()
+        .as_millisecond()
+        .unsigned_abs()
+        .saturating_sub(version.replaced_at)
+        < ASK_AFTER_MS;
+    confirm(
+        session,
+        "The app will lack all later writes. Go on?",
+        args.yes || is_recent,
+    )?;
+    let mut options = AppOptions::of(OperationKind::Undo);
+    options.version = version.number;
+    if let Some(revision) = &version.revision {
+        options.new_files = Revisions::of(session, name)
+            .await?
+            .reinstate(session, revision)
+            .await?;
+    }
+    app.order(session, AppRequest { changes, options }, Default::default())
+        .await?;
+    session.out.note("If you have edited the files in your folder, change them back before the next `up`. The images stay until you pull, build or tag them again")?;
+    waiting::until_started(session, name).await
+}

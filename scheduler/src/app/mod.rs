@@ -1,0 +1,37 @@
+//! An app: the services of a stack, with their history and at most one operation in progress.
+//!
+//! An [order](crate::order::AppOrder) is checked and signed at once, as a whole. If something must happen first, such as a
+//! snapshot, its signed writes wait inside the app's [`Operation`]. Any manager can publish them later, and gains no
+//! right by that. Publishing them twice does nothing.
+//!
+//! This module has the data and its rules. `peer/orders/app/` drafts operations, and `peer/operating/` takes their steps.
+
+mod imported;
+mod job;
+mod operation;
+mod protection;
+mod record;
+mod version;
+
+#[cfg(test)]
+mod tests;
+
+pub use imported::FormerConfig;
+pub use job::{AppJob, JobOutput, JobResult};
+pub(crate) use operation::Commit;
+pub use operation::{Ending, Operation, OperationKind, Outcome, Part, Step};
+pub use protection::Protection;
+pub use record::{AppRecord, Apps, FormerImage};
+pub use version::{DataSnapshot, Version};
+
+use crate::spec::{ServiceSpec, namespace};
+
+/// The [level of features](crate::view::NodeFacts::feature_level) whose nodes know operations.
+pub const LEVEL: u32 = 6;
+
+/// The name of the app to which a service belongs. Commands of `compose run` belong to none.
+#[must_use]
+pub fn name_of(spec: &ServiceSpec) -> Option<&str> {
+    spec.stack()
+        .filter(|stack| namespace::of(stack) == namespace::of(&spec.name) && !spec.is_one_off())
+}

@@ -1,0 +1,107 @@
+//! The cluster carries out the orders about an app, whatever happens to the command that gave them.
+
+use super::App;
+use crate::Turn;
+use shoal_tests::{Lab, released_binary};
+
+/// Each release leaves a file. The web server is slow to stop.
+const FILE: &str = "services:
+  db: {IDLE, volumes: ['data:/data'], environment: [V], command: 'sh -c \": >/data/$$V; sleep 9999\"'}
+  web: {image: 'shoal-lab:1', stop_grace_period: 3s, depends_on: [db]}
+volumes: {data: }";
+
+impl App<'_> {
+    /// Kills a command as soon as it has printed these words.
+    fn kill_at(&self, machine: usize, command: &str, words: &str) {
+        self.on(machine, &format!(": >said; {command} >said 2>&1 & until grep -q '{words}' said; do kill -0 $! || {{ cat said; exit 1; }}; sleep 0.05; done; kill -9 $!")).ok();
+    }
+
+    /// `expected`: the release that runs, and then those that have written to its data.
+    fn soon_has(&self, expected: &str) {
+        self.soon(
+            &format!(
+                "timeout 20 shoal compose -p {} exec db sh -c 'echo $V: $(ls /data)'",
+                self.name
+            ),
+            expected,
+        );
+    }
+}
+
+#[test]
+fn each_operation_finishes_without_its_client() {
+    let Some(turn) = Turn::take() else { return };
+    let app = App::new(turn.lab(), "alone", FILE);
+    let up = |release: u8| {
+        format!("V={release} shoal compose up -d -y --copies 1 --restore-after never")
+    };
+    app.sh("docker volume create --label com.docker.compose.project=alone alone_data
+        docker run -d --name alone-db-1 --network none --stop-timeout 3 -v alone_data:/data -l com.docker.compose.project=alone \
+        -l com.docker.compose.service=db -l com.docker.compose.oneoff=False shoal-lab:1; docker exec alone-db-1 busybox touch /data/0");
+    app.kill_at(1, &up(1), "Stopping the containers");
+    app.soon_has("1: 0 1");
+    app.kill_at(1, &up(2), "Taking a snapshot");
+    app.soon_has("2: 0 1 2");
+    app.kill_at(
+        1,
+        "shoal compose -p alone down",
+        "Stopping service alone_web",
+    );
+    app.soon("shoal service ls -qf name=alone", "");
+    app.sh(&up(2));
+    app.kill_at(2, "shoal compose -p alone undo", "Stopping service");
+    app.soon_has("1: 0 1");
+    app.sh("shoal snapshot create alone >id; c -p alone exec db busybox rm /data/0");
+    app.kill_at(1, "shoal snapshot restore $(cat id)", "Stopping service");
+    app.soon_has("1: 0 1");
+    app.soon("c -p alone ps -q | wc -l", "2");
+    app.sh("c down -v");
+}
+
+#[test]
+fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() {
+    let Some(released) = released_binary("mirrors") else {
+        return;
+    };
+    let Some(lab) = Lab::engines(3) else { return };
+    let app = App::new(&lab, "old", FILE);
+    let start = |arguments: &[&str]| {
+        assert!(
+            lab.background(arguments)
+                .env("SHOAL", &released)
+                .status()
+                .unwrap()
+                .success()
+        )
+    };
+    start(&["agent", "1"]);
+    app.soon(&format!("{released:?} node ls | grep -c Ready"), "1");
+    let token = app.sh(&format!("{released:?} token create --uses 2"));
+    for machine in ["2", "3"] {
+        start(&["agent", machine, "--join", &token]);
+    }
+    app.soon(&format!("{released:?} node ls | grep -c Ready"), "3");
+    app.sh(&format!(
+        "for V in 1 2; do V=$V {released:?} compose up -d --copies 1 --restore-after never; done"
+    ));
+    let processes = "docker inspect -f '{{.State.Pid}}' $(docker ps -qf name=old) | sort";
+    let before = app.sh(processes);
+
+    for machine in ["1", "2", "3"] {
+        lab.run(&["end", machine]).ok();
+        lab.run(&["agent", machine]).ok();
+        app.soon_on(
+            machine.parse().unwrap(),
+            "shoal node ls | grep -c Ready",
+            "3",
+        );
+    }
+    app.soon_on(2, "shoal app history -q old", "1");
+    app.soon_has("2: 1 2");
+    assert_eq!(app.sh(processes), before);
+
+    app.kill_at(2, "shoal compose -p old undo", "Restoring volume");
+    lab.run(&["kill", "2"]).ok();
+    app.soon_has("1: 1");
+    assert_eq!(app.sh("shoal app watch old"), "The undo of old is done");
+}
