@@ -6,7 +6,7 @@ use shoal_scheduler::volume::CopyFailure;
 
 use super::{
     restic::{Restic, Run},
-    restic_errors::DAMAGED,
+    restic_errors::{Cause, DAMAGED, ResticError},
 };
 
 /// A part has about this many of restic's pack files: 256 MiB of a copy, or up to 1 GiB of a backup.
@@ -38,9 +38,9 @@ pub(crate) fn is_damage(failure: &CopyFailure) -> bool {
 
 impl Restic<'_> {
     /// Checks that no snapshot lacks data. `options` say which data to read.
-    pub(super) async fn check(self, options: &[&str]) -> Result<(), CopyFailure> {
+    pub(super) async fn check(self, options: &[&str]) -> Result<(), ResticError> {
         // A lock would keep new snapshots out.
-        self.run(Run::of(
+        self.diagnose(Run::of(
             ["check", "--no-lock", "--no-cache", "--quiet"]
                 .iter()
                 .chain(options),
@@ -62,7 +62,7 @@ impl Restic<'_> {
             };
             if check.parts_read >= check.parts {
                 let packs = self
-                    .run(Run::of(["list", "packs", "--no-lock", "--quiet"]))
+                    .diagnose(Run::of(["list", "packs", "--no-lock", "--quiet"]))
                     .await?;
                 let parts = packs
                     .split(|byte| *byte == b'\n')
@@ -90,11 +90,11 @@ impl Restic<'_> {
                     .then_some(check.at)
                     .or(check.verified_at);
             }
-            Err(failure) if is_damage(failure) => {
+            Err(error) if error.cause == Cause::Damage => {
                 (check.is_damaged, check.verified_at) = (true, None)
             }
             Err(_) => {}
         }
-        read
+        Ok(read?)
     }
 }

@@ -19,7 +19,7 @@ use super::{
     checking::{Extent, is_damage},
     keeping::{self, Kept, kept},
     restic::{Restic, Run},
-    restic_errors::WRONG_PASSWORD,
+    restic_errors::{Cause, WRONG_PASSWORD},
 };
 use crate::{Shared, files, repository};
 
@@ -164,11 +164,11 @@ async fn drop_damaged_files(shared: &Shared, name: &str) -> Result<(), CopyFailu
     });
     deleting.await.map_err(failure)?;
     match restic
-        .run(Run::of(["rebuild-index", "--quiet", "--no-cache"]))
+        .diagnose(Run::of(["rebuild-index", "--quiet", "--no-cache"]))
         .await
     {
         Err(found)
-            if is_damaged_copy(&found)
+            if matches!(found.cause, Cause::Damage | Cause::WrongPassword)
                 || top
                     .join("config")
                     .metadata()
@@ -178,7 +178,7 @@ async fn drop_damaged_files(shared: &Shared, name: &str) -> Result<(), CopyFailu
                 .await
                 .map_err(failure)
         }
-        rebuilt => rebuilt.map(drop),
+        rebuilt => Ok(rebuilt.map(drop)?),
     }
 }
 
@@ -205,7 +205,7 @@ pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(),
     let restic = Restic(shared, &repository);
     let _alone = keeping::reserve(shared, name).await?;
     match restic.check(&[]).await {
-        Err(failure) if is_damage(&failure) => {
+        Err(error) if error.cause == Cause::Damage => {
             let mut older = Vec::new();
             for one in restic.list().await? {
                 let stays = one.short_id == new

@@ -24,7 +24,7 @@ use tokio::{
 use super::{
     forwarding::forward,
     restic_cache,
-    restic_errors::{NO_REPOSITORY, explain, first_errors, unreadable},
+    restic_errors::{NO_REPOSITORY, ResticError, explain, first_errors, unreadable},
     standstill::standstill,
 };
 use crate::rsync::CONFINE;
@@ -171,13 +171,18 @@ impl Restic<'_> {
 
     /// Runs restic, and returns its output.
     pub(crate) async fn run(self, run: Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+        Ok(self.diagnose(run).await?)
+    }
+
+    /// The same, with the cause of a failure.
+    pub(super) async fn diagnose(self, run: Run<'_>) -> Result<Vec<u8>, ResticError> {
         match self.run_once(&run).await {
             // A run that was killed leaves its lock. restic removes only those whose process is gone.
-            Err(failure) if failure.reason.contains("is already locked") => {
+            Err(error) if error.failure.reason.contains("is already locked") => {
                 self.run_once(&Run::of(["unlock"])).await?;
-                self.run_once(&run).await.map_err(|failure| CopyFailure {
-                    is_interruption: true,
-                    ..failure
+                self.run_once(&run).await.map_err(|mut error| {
+                    error.failure.is_interruption = true;
+                    error
                 })
             }
             other => other,
@@ -216,7 +221,7 @@ impl Restic<'_> {
             .map(drop)
     }
 
-    async fn run_once(self, run: &Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+    async fn run_once(self, run: &Run<'_>) -> Result<Vec<u8>, ResticError> {
         self.connected(None, |address, is_forwarded| async move {
             let mut run = run.clone();
             if is_forwarded && !run.arguments.iter().any(|one| one == SMALL_STEPS[0]) {
@@ -228,13 +233,13 @@ impl Restic<'_> {
     }
 
     /// Does some work with the address of the repository. The work also gets whether that leads to another node.
-    async fn connected<F>(
+    async fn connected<F, E: From<CopyFailure>>(
         self,
         rate: Option<u64>,
         work: impl FnOnce(String, bool) -> F,
-    ) -> Result<Vec<u8>, CopyFailure>
+    ) -> Result<Vec<u8>, E>
     where
-        F: Future<Output = Result<Vec<u8>, CopyFailure>>,
+        F: Future<Output = Result<Vec<u8>, E>>,
     {
         let shared = self.0;
         let (node, folder) = match &self.1.location {
@@ -262,7 +267,7 @@ impl Restic<'_> {
         tokio::select! {
             biased;
             // restic would try again for minutes.
-            failure = forward(shared, &listener, node, folder, &authorization, rate) => Err(failure),
+            failure = forward(shared, &listener, node, folder, &authorization, rate) => Err(failure.into()),
             output = work(address, true) => output,
         }
     }
@@ -325,7 +330,7 @@ impl Restic<'_> {
         Ok(command)
     }
 
-    async fn run_at(self, address: &str, run: &Run<'_>) -> Result<Vec<u8>, CopyFailure> {
+    async fn run_at(self, address: &str, run: &Run<'_>) -> Result<Vec<u8>, ResticError> {
         let started = self
             .command(address, run)
             .and_then(|mut command| command.spawn());
@@ -363,13 +368,13 @@ impl Restic<'_> {
                 .read_to_end(&mut bytes)
                 .await
                 .map(|_| bytes)
-                .map_err(|_| unreadable())
+                .map_err(|_| ResticError::from(unreadable()))
         };
         let piping =
             async { tokio::try_join!(writing, reading, first_errors(errors, run.has_writers)) };
         let ((), output, errors) = tokio::select! {
             piped = piping => piped?,
-            failure = standstill(child.id()) => return Err(failure),
+            failure = standstill(child.id()) => return Err(failure.into()),
         };
         let status = child
             .wait()
@@ -381,11 +386,12 @@ impl Restic<'_> {
             Some(MISSING) => Err(CopyFailure::lasting(format!(
                 "{} lacks restic. To install it there: sudo apt install restic",
                 self.0.own_name()
-            ))),
-            _ if errors.is_empty() => Err(CopyFailure::interruption(format!(
-                "restic has ended: {status}"
-            ))),
-            _ => Err(CopyFailure::lasting(explain(&errors))),
+            ))
+            .into()),
+            _ if errors.is_empty() => {
+                Err(CopyFailure::interruption(format!("restic has ended: {status}")).into())
+            }
+            _ => Err(explain(&errors)),
         }
     }
 }

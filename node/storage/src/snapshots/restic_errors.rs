@@ -17,12 +17,50 @@ pub(super) fn unreadable() -> CopyFailure {
     )
 }
 
+/// Why a run of restic has failed, as far as repairs depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    Damage,
+    WrongPassword,
+    Other,
+}
+
+#[derive(Debug)]
+pub(super) struct ResticError {
+    pub(super) cause: Cause,
+    pub(super) failure: CopyFailure,
+}
+
+impl Cause {
+    fn error(self, reason: String) -> ResticError {
+        ResticError {
+            cause: self,
+            failure: CopyFailure::lasting(reason),
+        }
+    }
+}
+
+impl From<CopyFailure> for ResticError {
+    fn from(failure: CopyFailure) -> Self {
+        Self {
+            cause: Cause::Other,
+            failure,
+        }
+    }
+}
+
+impl From<ResticError> for CopyFailure {
+    fn from(error: ResticError) -> Self {
+        error.failure
+    }
+}
+
 /// Reads restic's errors, and returns the first ones. Fails at once if a disk is full, a file is lost or the
 /// repository can't be opened, because restic would try again for minutes. `has_writers`: files that have disappeared are no errors.
 pub(super) async fn first_errors(
     errors: impl AsyncRead + Unpin,
     has_writers: bool,
-) -> Result<String, CopyFailure> {
+) -> Result<String, ResticError> {
     let (mut lines, mut first) = (BufReader::new(errors).split(b'\n'), String::new());
     let mut attempts = 0;
     while let Ok(Some(line)) = lines.next_segment().await {
@@ -30,24 +68,20 @@ pub(super) async fn first_errors(
         if line.contains("Insufficient Storage")
             || (line.contains("Save(") && line.contains("no space left"))
         {
-            return Err(CopyFailure::lasting(NO_ROOM.to_owned()));
+            return Err(Cause::Other.error(NO_ROOM.to_owned()));
         }
         if let Some((request, why)) = line.split_once(" returned error, retrying after ") {
             let is_opening = request.contains("(<config");
             attempts += usize::from(is_opening);
             if S3_REFUSALS.iter().any(|words| why.contains(words)) {
-                return Err(CopyFailure::lasting(explain(why)));
+                return Err(explain(why));
             }
             if is_opening && why.contains("bucket does not exist") {
-                return Err(CopyFailure::lasting(format!(
-                    "{NO_REPOSITORY} at this place"
-                )));
+                return Err(Cause::Other.error(format!("{NO_REPOSITORY} at this place")));
             }
             if attempts >= OPENINGS_MAX {
                 let why = why.split_once(": ").map_or(why, |(_, why)| why);
-                return Err(CopyFailure::lasting(explain(&format!(
-                    "can't open the repository: {why}"
-                ))));
+                return Err(explain(&format!("can't open the repository: {why}")));
             }
         }
         let is_of_pack = line.starts_with("pack ") || line.starts_with("Load(<data/");
@@ -56,7 +90,7 @@ pub(super) async fn first_errors(
                 .iter()
                 .any(|words| line.contains(words))
         {
-            return Err(CopyFailure::lasting(format!(
+            return Err(Cause::Damage.error(format!(
                 "{DAMAGED}: one of its files is missing or cut short"
             )));
         }
@@ -84,7 +118,7 @@ pub(super) async fn first_errors(
 }
 
 /// Turns restic's errors into one sentence.
-pub(super) fn explain(errors: &str) -> String {
+pub(super) fn explain(errors: &str) -> ResticError {
     // With `--json`, version 0.18 puts its last error into an object.
     let last = errors
         .rfind(r#"{"message_type":"exit_error""#)
@@ -109,8 +143,10 @@ pub(super) fn explain(errors: &str) -> String {
         "NoSuchKey",
         "NoSuchBucket",
     ]);
-    match errors {
-        _ if has(&["wrong password"]) => WRONG_PASSWORD.to_owned(),
+    Cause::Other.error(match errors {
+        _ if has(&["wrong password"]) => {
+            return Cause::WrongPassword.error(WRONG_PASSWORD.to_owned());
+        }
         _ if has(&S3_REFUSALS) => {
             "the S3 server refuses access: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
                 .to_owned()
@@ -132,10 +168,11 @@ pub(super) fn explain(errors: &str) -> String {
                 "is damaged",
             ]) =>
         {
-            format!("{DAMAGED}: examine it with restic check ({words})")
+            return Cause::Damage
+                .error(format!("{DAMAGED}: examine it with restic check ({words})"));
         }
         _ => unread_file(errors).unwrap_or_else(|| format!("restic: {words}")),
-    }
+    })
 }
 
 /// With `--json`, restic reports each file that it can't store as an object.
@@ -166,7 +203,12 @@ mod tests {
             let errors = format!(
                 "Fatal: unable to open config file: Stat: {answer} Is there a repository at the following location?"
             );
-            assert!(explain(&errors).starts_with("the S3 server refuses access"));
+            assert!(
+                explain(&errors)
+                    .failure
+                    .reason
+                    .starts_with("the S3 server refuses access")
+            );
         }
     }
 
@@ -198,11 +240,14 @@ mod tests {
             );
             let failure = first_errors(line.repeat(times).as_bytes(), false)
                 .await
-                .unwrap_err();
+                .unwrap_err()
+                .failure;
             assert!(failure.reason.starts_with(words), "{}", failure.reason);
         }
         assert_eq!(
-            explain(r#"{"message_type":"exit_error","code":1,"message":"Fatal: one\ntwo"}"#),
+            explain(r#"{"message_type":"exit_error","code":1,"message":"Fatal: one\ntwo"}"#)
+                .failure
+                .reason,
             "restic: one two"
         );
     }
