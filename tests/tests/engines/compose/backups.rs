@@ -52,6 +52,15 @@ fn objects(lab: &Lab) -> Vec<String> {
                 "/Spec/Name",
                 "/Name",
             ])));
+            // Stored files note each folder that has got them, and a restore writes a new one.
+            if let Some(Value::Object(labels)) = one.pointer_mut("/Spec/Labels")
+                && labels.contains_key("com.docker.stack.origin")
+            {
+                labels.retain(|name, _| {
+                    !name.starts_with("com.docker.stack.folder-")
+                        && name != "com.docker.stack.shared"
+                });
+            }
             if one["Spec"]["Labels"]["shoal.backups"].is_string() {
                 one["Spec"]["Name"] = json!("schedule");
             }
@@ -133,6 +142,7 @@ fn a_cluster_with_every_kind_of_object_is_the_same_after_an_interrupted_restore_
         assert!(said.contains(last), "{said}");
     }
     app.sh(&backup("restore"));
+    assert_eq!(app.sh("ls all/compose.yaml"), "all/compose.yaml");
     app.soon(&contents, &files);
     assert_eq!(objects(&new), before);
     for machine in ALL {

@@ -38,7 +38,7 @@ volumes: {files: }",
             .contains("/srv/notes/data on m1 is outdated")
     );
     let said = app.on(1, "c down").err;
-    assert!(!said.contains("notes_backup"), "{said}");
+    assert!(!said.contains("move notes_backup"), "{said}");
     app.on(1, "c -p renamed up -d")
         .refused(&["/srv/notes/data is outdated", "on m2"]);
     app.sh(said

@@ -37,7 +37,7 @@ fn each_operation_finishes_without_its_client() {
     };
     app.sh("docker volume create --label com.docker.compose.project=alone alone_data
         docker run -d --name alone-db-1 --network none --stop-timeout 3 -v alone_data:/data -l com.docker.compose.project=alone \
-        -l com.docker.compose.service=db -l com.docker.compose.oneoff=False shoal-lab:1; docker exec alone-db-1 busybox touch /data/0");
+        -l com.docker.compose.service=db -l com.docker.compose.config-hash=1 shoal-lab:1; docker exec alone-db-1 busybox touch /data/0");
     app.kill_at(1, &up(1), "Stopping the containers");
     app.soon_has("1: 0 1");
     app.kill_at(1, &up(2), "Taking a snapshot");
