@@ -80,6 +80,8 @@ exemptions! {
     Removal = "person-removes-node",
     /// A person has cancelled an operation, because its snapshots were lost with their machines.
     Cancel = "person-cancels-operation",
+    /// A person has restored a copy of data whose machine was removed, in a cluster that is too small to do so by itself.
+    Recovery = "person-recovers",
 }
 
 /// One fault that hits a healthy cluster, and lasts.

@@ -146,7 +146,7 @@ fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
             && (is_paused
                 || !has_heir
                 || !is_trusted(home)
-                || has_failed && spec.copies().is_none())
+                || has_failed && spec.copies().is_none_or(|one| one.restore_after.is_none()))
     };
     homes.iter().any(is_stuck)
         || is_unwritten

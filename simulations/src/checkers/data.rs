@@ -321,7 +321,10 @@ impl Data {
             && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);
         // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
         let is_unseen = !task.spec.needs_lease()
-            && (!other.has_agent() || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
+            && (!other.has_agent()
+                || other.is_behind_nat
+                || world.links.is_cut(machine, last.machine)
+                || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
         let is_forgotten = (!is_second || is_unseen)
             && [machine, last.machine]
                 .iter()

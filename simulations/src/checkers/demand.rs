@@ -205,16 +205,7 @@ pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpe
                 .0,
         )
     };
-    // Data that is not mirrored never leaves a worker, and only a manager can copy it out of its image.
-    let is_locked_in = |one: usize| {
-        let machine = &world.machines[one];
-        !world.accepts_orders(one)
-            && machine.disk.replicas.contains_key(image)
-            && home_for(one) == Some(machine.id())
-    };
-    if spec.mirror().is_none() && world.running().into_iter().any(is_locked_in) {
-        return true;
-    }
+
     let Some(latest) = world
         .audit
         .records

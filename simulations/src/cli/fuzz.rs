@@ -46,6 +46,9 @@ pub(crate) struct FuzzArgs {
     /// Skip the seeds without mirrored volumes
     #[arg(long, conflicts_with = "zones")]
     mirrors: bool,
+    /// Skip the seeds without operations on whole apps
+    #[arg(long)]
+    projects: bool,
     /// Put a known bug back, and stop when a seed has found it (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
     bug: Option<PlantedBug>,
@@ -113,6 +116,7 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
             };
             let features = Feature::drawn(&case);
             if (args.zones && !features.contains(&Feature::Zones))
+                || (args.projects && !features.contains(&Feature::Projects))
                 || (args.mirrors && !features.contains(&Feature::Mirror))
             {
                 continue;
@@ -133,7 +137,7 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                     &total,
                     started,
                     &seeds,
-                    until.is_some() || args.zones || args.mirrors,
+                    until.is_some() || args.zones || args.mirrors || args.projects,
                 );
             }
         }

@@ -35,7 +35,7 @@ impl Run<'_> {
             self.world.wipe(machine);
             self.inform_checkers(&Happening::DiskLost { machine });
         }
-        self.cancel_hopeless_operations();
+        self.tend_projects();
         // Only volumes and the voters of zones wait for such a node.
         if ![
             Feature::Zones,

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use shoal_scheduler::{
     app::Part,
     order::{Order, WriteConcern},
+    recovery::{Obstacle, Step},
     task::Slot,
 };
 
@@ -31,7 +32,12 @@ pub(super) fn order_any(world: &mut World, machine: usize, rng: &mut ChaCha8Rng)
         PROJECTS[rng.random_range(0..PROJECTS.len())],
         world.now().as_secs(),
     );
-    let Some(peer) = &mut world.machines[machine].peer else {
+    // The API delays requests until then.
+    let Some(peer) = world.machines[machine]
+        .peer
+        .as_mut()
+        .filter(|peer| peer.knows_cluster())
+    else {
         return false;
     };
     let view = peer.view();
@@ -69,6 +75,23 @@ pub(super) fn order_any(world: &mut World, machine: usize, rng: &mut ChaCha8Rng)
             world.command(machine, command, WriteConcern::One)
         })
         .is_some()
+}
+
+fn recover(world: &mut World, by: usize, project: Project) {
+    let Some(peer) = &mut world.machines[by].peer else {
+        return;
+    };
+    let waits = peer.data_overview().copied.iter().any(|data| {
+        data.name.starts_with(project.0)
+            && data.step == Step::Blocked(Obstacle::Manual)
+            && data.restorable.is_some()
+            && peer.roster().all(|node| node.to_string() != data.home)
+    });
+    if let Some(command) = waits.then(|| project.restore(peer)).flatten() {
+        tracing::info!(app = project.0, "a person recovers an app");
+        world.audit.exempts(Exemption::Recovery, true);
+        world.command(by, command, WriteConcern::One);
+    }
 }
 
 impl Run<'_> {
@@ -137,8 +160,8 @@ impl Run<'_> {
         self.pass(SETTLE)
     }
 
-    /// Gives up the operations whose snapshots no machine has any more.
-    pub(super) fn cancel_hopeless_operations(&mut self) {
+    /// Gives up the operations whose snapshots no machine has any more, and recovers what waits for that.
+    pub(super) fn tend_projects(&mut self) {
         let world = &mut self.world;
         let Some(by) = world
             .running()
@@ -148,6 +171,7 @@ impl Run<'_> {
             return;
         };
         for project in PROJECTS {
+            recover(world, by, project);
             let is_lost = |part: &Part| {
                 !world.machines.iter().any(|one| {
                     one.has_agent()
