@@ -58,6 +58,7 @@ impl Situation {
         let recover = format!("shoal recover {}", self.subject);
         let loss = match self.has_last_copy() {
             true => "That loses nothing".to_owned(),
+            false if self.home == Home::Removed => "That loses later writes".to_owned(),
             false => format!("That loses later writes, so start {home} if you can"),
         };
         let repair = format!("Repair {home}: that loses nothing");

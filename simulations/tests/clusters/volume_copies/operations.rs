@@ -67,12 +67,17 @@ fn has_write_of(world: &World, task: TaskId) -> bool {
         .contains(&task)
 }
 
-fn deployed(machines: usize, last_release: u64) -> World {
+fn cluster(machines: usize) -> World {
     let mut world = World::new(3, Profile::Lan, 1);
     (0..3).for_each(|machine| world.set_engine(machine, true));
     world.found_with(machines);
     world.runtime.copy = SECOND..=SECOND * 2;
     pass(&mut world, SECOND * 30);
+    world
+}
+
+fn deployed(machines: usize, last_release: u64) -> World {
+    let mut world = cluster(machines);
     for release in 1..=last_release {
         carry_out(&mut world, 0, |peer| SHOP.up(peer, release, None));
     }
@@ -219,4 +224,17 @@ fn two_machines_raise_no_alarm_and_a_third_turns_failover_on() {
     world.cut_power(0);
     pass(&mut world, SECOND * 180);
     assert_eq!(releases(&world), [1, 1]);
+}
+
+#[test]
+fn an_app_keeps_its_data_if_it_is_deployed_again_on_a_machine_that_has_not_heard_of_it() {
+    let mut world = cluster(3);
+    world.links.partition(&[0, 1], &[2]);
+    carry_out(&mut world, 0, |peer| SHOP.up(peer, 1, None));
+    let writer = world.running_tasks(DATA)[0].1;
+    carry_out(&mut world, 2, |peer| SHOP.up(peer, 2, None));
+    world.links.mend();
+    pass(&mut world, SECOND * 180);
+    assert_eq!(releases(&world), [2, 2]);
+    assert!(has_write_of(&world, writer));
 }

@@ -64,6 +64,8 @@ pub(crate) struct Catalog {
     evicted: BTreeMap<NodeId, Arc<Node>>,
     /// By the service's [`data_id`](crate::payload::ServiceRecord::data_id).
     homes: BTreeMap<SlotKey, VolumeHome>,
+    /// The names of the services that have got their data from [`Self::find_left_data`].
+    finders: Vec<String>,
     copies: CopyRecords,
     networks: BTreeMap<NetworkId, NetworkRecord>,
     apps: Arc<Apps>,
@@ -378,6 +380,9 @@ impl Catalog {
         if touched.trust {
             self.refresh_roster(registry);
         }
+        if touched.services || touched.trust {
+            touched.services |= self.find_left_data(registry);
+        }
         let have_nodes_changed = self.nodes_revision != nodes_revision;
         touched.zones = ((have_nodes_changed && self.refresh_zones()) || self.per_zone != per_zone)
             && (used_zones || self.uses_zones());
@@ -390,6 +395,40 @@ impl Catalog {
             touched.services |= self.refresh_zone_data(registry);
         }
         touched
+    }
+
+    /// Lets a project's service without data continue with that of a former service with its name. Usually its order does
+    /// that, but the node that took it may not have known the project. Returns whether this concerns any service.
+    fn find_left_data(&mut self, registry: &Registry) -> bool {
+        let before = std::mem::take(&mut self.finders);
+        for name in &before {
+            self.refresh_service(registry, &Key::of(kind::SERVICE, name));
+        }
+        let mut found = Vec::new();
+        for (slot, home) in self
+            .left_homes()
+            .filter(|(slot, home)| !home.is_released && !zones::is_zoned(slot.0))
+        {
+            if let Some(Service { record, spec, .. }) = self.service_named(&home.service)
+                && spec.project().is_some()
+                && record.data_of.is_none()
+                && self.homes().all(|(own, _)| own.0 != record.id)
+                && home.volumes().any(|name| volume::is_mounted(spec, name))
+                && home
+                    .node
+                    .parse()
+                    .is_ok_and(|node| self.member(&node).is_some())
+            {
+                found.push((record.id, slot.0));
+            }
+        }
+        for (id, data) in found {
+            if let Some(service) = self.services.get_mut(&id) {
+                service.record.data_of = Some(data);
+                self.finders.push(service.spec.name.clone());
+            }
+        }
+        !(before.is_empty() && self.finders.is_empty())
     }
 
     /// Returns whether services depend on what has changed.
