@@ -90,6 +90,18 @@ fn stack_with(first: Vec<Route>, tasks: &str, update: &'static [u8]) -> Fake {
         ("GET", "/services", 200, all.to_string().into()),
         (
             "GET",
+            "/services/app_new",
+            200,
+            service("new", 1).to_string().into(),
+        ),
+        (
+            "GET",
+            "/services/app_renamed",
+            200,
+            service("renamed", 1).to_string().into(),
+        ),
+        (
+            "GET",
             "/services?as-written=true&filters=%7B%22label%22%3A%7B%22com.docker.stack.namespace%3Dapp%22%3A\
              true%7D%7D",
             200,
@@ -145,9 +157,9 @@ fn stack_deploy_does_not_update_unchanged_services() {
     let ended = deploy(&fake, &["--prune", "--write-concern", "majority"]);
     assert_eq!(ended.code, ExitCode::SUCCESS, "{ended:?}");
     insta::assert_snapshot!(ended.stdout, @r"
-    Removing service app_old
     Creating network app_new
     Creating config app_fresh
+    Removing service app_old
     Creating service app_new
     Updating service app_web (id: id_web)
     ");
@@ -158,10 +170,10 @@ fn stack_deploy_does_not_update_unchanged_services() {
             "POST /secrets/id_known/update?version=3&dry-run=true",
             "POST /configs/create?dry-run=true",
             "POST /shoal/v1/check",
-            "DELETE /services/id_old?write-concern=majority",
             "POST /networks/create?write-concern=majority",
             "POST /secrets/id_known/update?version=3&write-concern=majority",
             "POST /configs/create?write-concern=majority",
+            "DELETE /services/id_old?write-concern=majority",
             "POST /services/create?write-concern=majority",
             "POST /services/id_web/update?version=5&write-concern=majority",
         ]
@@ -266,7 +278,13 @@ fn a_deployment_that_stops_half_way_says_what_it_has_done() {
     let fake = stack_with(vec![refused], "[]", b"{}");
     let ended = deploy(&fake, &[]);
     assert_eq!(ended.code, ExitCode::FAILURE, "{ended:?}");
-    let words = "It has created network app_new, created config app_fresh. Solve the problem and deploy again";
+    assert!(
+        ended
+            .stdout
+            .starts_with("Creating network app_new\nCreating config app_fresh"),
+        "{ended:?}"
+    );
+    let words = "port 80 is in use\nThe deployment is not complete";
     assert!(ended.stderr.contains(words), "{ended:?}");
 }
 
