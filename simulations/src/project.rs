@@ -85,7 +85,7 @@ let name = format!("{}_{name}", self.0);
 let mount = json!({"Type": "volume", "Source": name, "Target": "/data", "VolumeOptions": {"Labels": labels}});
 json!({
                 "Name": name,
-                "Labels": {ServiceSpec::STACK_LABEL: self.0, ServiceSpec::DIALECT_LABEL: "compose", ServiceSpec::FIRST_HOME_LABEL: home.to_string()},
+                "Labels": {ServiceSpec::STACK_LABEL: self.0, ServiceSpec::DIALECT_LABEL: "compose", ServiceSpec::CONTAINER_NAME_LABEL: "", ServiceSpec::FIRST_HOME_LABEL: home.to_string()},
                 "TaskTemplate": {"Placement": {"Constraints": ["node.feature==compose"]}, "ContainerSpec": {"Image": IMAGE, "Command": ["serve"], "Env": [format!("RELEASE={release}")], "Mounts": [mount]}},
                 "Mode": {"Replicated": {"Replicas": 1}},
                 "UpdateConfig": {"Parallelism": 1, "FailureAction": "continue"},

@@ -322,7 +322,9 @@ impl Data {
         // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
         let is_unseen = !task.spec.needs_lease()
             && (!other.has_agent()
+                || own.is_behind_nat
                 || other.is_behind_nat
+                || world.links.is_cut(last.machine, machine)
                 || world.links.is_cut(machine, last.machine)
                 || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
         let is_forgotten = (!is_second || is_unseen)
