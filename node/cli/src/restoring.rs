@@ -93,6 +93,16 @@ pub(super) async fn check_admin(session: &Session) -> Result<(), CliError> {
     }
 }
 
+/// The cluster would refuse the order only after the data has been fetched.
+pub(crate) async fn check_unlocked(session: &Session) -> Result<(), CliError> {
+    match session.client.get::<Me>("/shoal/v1/me").await?.is_locked {
+        true => Err(CliError::failed(
+            "this cluster is locked: an admin must unlock it before data can be replaced",
+        )),
+        false => Ok(()),
+    }
+}
+
 /// Lets a node do a job. `None`: the node of the agent.
 pub(super) async fn job<T: DeserializeOwned>(
     session: &Session,
@@ -262,6 +272,7 @@ async fn check_mirrors(session: &Session, restores: &[Restore]) -> Result<(), Cl
 
 /// Restores the snapshots into partial copies. No service is affected.
 pub(super) async fn fetch(session: &mut Session, restores: &[Restore]) -> Result<(), CliError> {
+    check_unlocked(session).await?;
     check_mirrors(session, restores).await?;
     for restore in restores {
         let names = harmless(&restore.names().join(", "));

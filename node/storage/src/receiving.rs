@@ -159,7 +159,10 @@ impl Receiver<'_> {
             let is_sender = mark
                 .sent_by
                 .is_none_or(|sender| sender == self.from.to_string());
-            is_sender && mark.first_used_at == offered.volume.first_used_at
+            // A user's restore doesn't know the age of the data.
+            let is_restored =
+                mark.is_saved && mark.first_used_at == 0 && mark.service == offered.volume.service;
+            is_sender && (is_restored || mark.first_used_at == offered.volume.first_used_at)
         });
         match is_copy
             && CopyMark::is_newer_than(&existing.data, self.usage(&existing).await?.changed_at)

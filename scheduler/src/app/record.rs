@@ -23,6 +23,8 @@ pub struct AppRecord {
     pub protection: Protection,
     /// The versions to which it can go back, the oldest first.
     pub versions: Vec<Version>,
+    /// The highest number of a version so far. A number that a user has noted must not get another meaning.
+    pub(crate) last_number: u64,
     /// The images that it has stopped using, the oldest first.
     pub former_images: Vec<FormerImage>,
     /// The order that is being carried out.
@@ -68,7 +70,11 @@ impl AppRecord {
         let conflict = self.has_conflict.then(|| format!("{name} has got two orders at the same time. See shoal app history {name}, and shoal conflicts. The next deployment settles it"));
         let state = match &self.operation {
             Some(operation) => Some(operation.words(name)),
-            None => self.outcomes.last().and_then(|last| last.failure(name)),
+            None => self
+                .outcomes
+                .last()
+                .and_then(|last| last.failure(name))
+                .map(|words| format!("earlier, {words}")),
         };
         state
             .into_iter()
@@ -143,6 +149,7 @@ impl AppRecord {
             );
         }
         if ending == Ending::Done {
+            self.last_number = self.highest_number();
             self.versions.retain(|one| {
                 !commit.forgets && commit.returns_to.is_none_or(|number| one.number < number)
             });
@@ -159,11 +166,15 @@ impl AppRecord {
         self.trim();
     }
 
+    fn highest_number(&self) -> u64 {
+        self.versions
+            .iter()
+            .map(|one| one.number)
+            .fold(self.last_number, u64::max)
+    }
+
     fn add_version(&mut self, version: Version) {
-        let number = self
-            .versions
-            .last()
-            .map_or(1, |last| last.number.saturating_add(1));
+        let number = self.highest_number().saturating_add(1);
         self.versions.push(Version { number, ..version });
     }
 

@@ -27,7 +27,7 @@ fn namespace_of(handle: &AgentHandle) -> Option<&str> {
 }
 
 /// The name in the registry for one that a client has sent.
-pub(crate) fn full_name(handle: &AgentHandle, app: &str) -> String {
+pub(super) fn full_name(handle: &AgentHandle, app: &str) -> String {
     namespace_of(handle).map_or_else(|| app.to_owned(), |own| namespace::full_name(own, app))
 }
 

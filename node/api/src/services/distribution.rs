@@ -52,9 +52,12 @@ pub(crate) async fn inspect(
         });
     }
     let prefers_local = parameters.flag("prefer-local");
-    let app = parameters
-        .non_empty("app")
-        .map(|app| crate::apps::records::full_name(&handle, app));
+    let app = parameters.non_empty("app").map(|app| {
+        namespace.map_or_else(
+            || app.to_owned(),
+            |own| shoal_scheduler::spec::namespace::full_name(own, app),
+        )
+    });
     let resolved = match app.zip(handle.volumes.storage()) {
         _ if image.contains('/') && !prefers_local => None,
         Some((app, storage)) => Some(

@@ -44,11 +44,13 @@ pub(crate) enum AppCommand {
     /// Follow the operation of an app until it ends, or show how the last one has ended
     Watch {
         /// Name of the project or stack
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         app: String,
     },
     /// Give the operation of an app up
     Cancel {
         /// Name of the project or stack
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         app: String,
         /// Do so even if it has begun to change the app
         #[arg(long)]
@@ -60,6 +62,7 @@ pub(crate) enum AppCommand {
     /// List the versions to which `compose undo` can go back
     History {
         /// Name of the project or stack
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         app: String,
         #[command(flatten)]
         list: ListArgs,

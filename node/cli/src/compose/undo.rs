@@ -39,6 +39,7 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     let app = App::ready(session, name).await?;
     app.check_idle()?;
+    restoring::check_unlocked(session).await?;
     let version = app
         .record
         .versions
@@ -47,8 +48,9 @@ pub(super) async fn run(
     let version = version.ok_or_else(|| {
         CliError::failed(match args.to {
             Some(number) => format!("{name} has no version {number}: see shoal app history {name}"),
-            None => format!(
-                "{name} has no update to undo. Only updates of apps with copies can be undone"
+            None if !app.record.protection.0.is_empty() => format!("{name} has no update to undo"),
+None => format!(
+                "{name} has no update to undo. Only updates of apps with copies can be undone: see shoal status"
             ),
         })
     })?;
@@ -85,6 +87,11 @@ pub(super) async fn run(
         .rfind(|one| one.ran_well && !version.ran_well)
     {
         session.out.note(&format!("warning: version {} did not run well. The last one that did: shoal compose -p {name} undo --to {}", version.number, good.number))?;
+    }
+    if app.record.versions.last() != Some(version) {
+        session
+            .out
+            .note("warning: the later versions leave the history. Their data stays in snapshots")?;
     }
     if is_plan {
         session.out.note(&format!("warning: the app would get its data of {age}, and lack all later writes. The present data would be kept as a snapshot"))?;

@@ -250,9 +250,14 @@ fn target(known: &Knowledge, operation: &Operation, part: &Part) -> Result<NodeI
         .ok_or_else(|| format!("the machine for the data of {} was removed", part.slot()))?;
     if !is_up(known, &node) {
         return Err(format!(
-            "{} has to get the data of {}, but is down",
+            "{} has to get the data of {}, but is down{}",
             desired.name_for_people(&node),
-            part.slot()
+            part.slot(),
+            if operation.is_committed() {
+                ". This goes on by itself when that machine is back or removed, or after a failover"
+            } else {
+                ""
+            }
         ));
     }
     // The majority may be restoring newer data, on which the older version would then run.

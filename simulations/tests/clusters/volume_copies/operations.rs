@@ -159,6 +159,8 @@ fn an_update_through_swarms_api_can_be_undone() {
     carry_out(&mut world, 2, undo);
     assert_eq!(releases(&world), [1, 1]);
     assert!(has_write_of(&world, first) && !has_write_of(&world, second));
+    carry_out(&mut world, 0, |peer| SHOP.up(peer, 3, None));
+    assert_eq!(record(&world, 0).versions[0].number, 2);
 }
 
 #[test]

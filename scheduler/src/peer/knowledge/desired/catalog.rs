@@ -26,7 +26,7 @@ use crate::{
     ports::{self, PublishedPorts},
     reconcile::SlotKey,
     registry::{Admission, Entry, Key, Registry, Signed, kind},
-    spec::{ClusterSpec, NodeSpec, Protocol},
+    spec::{ClusterSpec, NodeSpec, Protocol, ServiceSpec},
     task::{NetworkId, ServiceId, Slot},
     view::NodeFacts,
     volume,
@@ -410,7 +410,7 @@ impl Catalog {
             .filter(|(slot, home)| !home.is_released && !zones::is_zoned(slot.0))
         {
             if let Some(Service { record, spec, .. }) = self.service_named(&home.service)
-                && spec.project().is_some()
+                && spec.labels.contains_key(ServiceSpec::DIALECT_LABEL)
                 && record.data_of.is_none()
                 && self.homes().all(|(own, _)| own.0 != record.id)
                 && home.volumes().any(|name| volume::is_mounted(spec, name))

@@ -89,8 +89,12 @@ fn take_output(
                 .filter(|_| !made.is_empty())
             {
                 version.snapshots = made;
+                let when = match operation.kind {
+                    crate::app::OperationKind::Down => "after an `up` of another one",
+                    _ => "later",
+                };
                 operation.notes.push(format!(
-                    "To go back to the present version and data later: shoal compose -p {app} undo"
+                    "To go back to the present version and data {when}: shoal compose -p {app} undo"
                 ));
             }
         }
