@@ -253,6 +253,9 @@ impl Peer {
             wall: now.wall,
             boot: self.known.clock.now.boot.max(now.boot),
         };
+        if stood_still {
+            self.known.repeat_boot_grace();
+        }
         let is_routine = matches!(input, Input::Tick | Input::Datagram { .. }) && !stood_still;
         self.take(input);
         match is_routine {

@@ -12,6 +12,28 @@ const PATIENCE_WITH_REGISTRY: Duration = Duration::from_secs(5);
 const PATIENCE_WITHOUT: Duration = Duration::from_secs(60);
 
 impl Knowledge {
+    /// Waits for the other nodes once more, because this one has stood still instead. It may not know that its data has
+    /// moved.
+    pub(crate) fn repeat_boot_grace(&mut self) {
+        if self.life.is_settled || std::mem::replace(&mut self.life.has_stood_still, true) {
+            return;
+        }
+        let me = self.me().to_string();
+        if self
+            .desired
+            .catalog
+            .homes()
+            .any(|(_, home)| home.node == me)
+        {
+            self.life.boot_ends = self
+                .clock
+                .now
+                .monotonic
+                .saturating_add(self.config.timing.boot_grace);
+            self.nodes.presence.boot_ends = self.life.boot_ends;
+        }
+    }
+
     /// Updates whether this node has settled: it has synced, is alone, or has waited long enough for a sync. It then
     /// stays settled until it stops.
     pub(crate) fn note_settling(&mut self) {

@@ -19,6 +19,8 @@ pub(crate) struct Life {
     pub(crate) steady_at: Duration,
     /// At this time (monotonic), this node settles even if it has not synced with another node.
     pub(crate) boot_ends: Duration,
+    /// Whether this node has stood still before it settled.
+    pub(crate) has_stood_still: bool,
     /// Whether the disk had more than admissions when this node started: facts about another node, or services.
     pub(crate) remembers_cluster: bool,
     /// Whether this node has learned enough about its cluster to answer clients.
@@ -48,6 +50,7 @@ impl Life {
         Self {
             steady_at: steady::steady_at(memory.reboots, now),
             boot_ends: now.monotonic.saturating_add(timing.boot_grace),
+            has_stood_still: false,
             remembers_cluster: false,
             knows_cluster,
             has_synced: false,

@@ -46,7 +46,7 @@ pub(crate) struct Presence {
     /// Nodes whose presence may change without an input: dead ones, and returned ones whose old reports still count.
     /// Usually these are few, and only they are checked for deadlines.
     restless: BTreeSet<NodeId>,
-    boot_ends: Duration,
+    pub(crate) boot_ends: Duration,
     /// Until then, a node that went away before this agent started may still come back in time.
     earlier_absences_end: Duration,
     away_limit: Duration,
