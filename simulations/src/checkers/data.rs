@@ -16,6 +16,8 @@ use crate::{Machine, SimTask, World, audit::Exemption, links::Loss, machine::Ori
 
 /// Nodes find each other within this time after a fault.
 const FOUND_WITHIN: Duration = Duration::from_secs(60);
+/// One of two writers stops within this time after their nodes have met.
+const STOPPED_WITHIN: Duration = Duration::from_secs(20);
 
 /// What a machine has written to a volume.
 #[derive(Debug)]
@@ -50,6 +52,8 @@ pub(super) struct Data {
     missed_at: BTreeMap<usize, Duration>,
     /// When each machine has got the restored volume to which it has not written yet.
     restored_at: BTreeMap<(usize, String), Duration>,
+    /// When two machines last wrote to a volume out of each other's reach.
+    unseen_at: BTreeMap<(String, Option<String>), Duration>,
     /// When each machine last lost entries.
     forgot_at: BTreeMap<usize, Duration>,
     /// The volumes whose replica on a machine was replaced by an old image of its disk, since it last wrote to them.
@@ -327,7 +331,14 @@ impl Data {
                 || world.links.is_cut(last.machine, machine)
                 || world.links.is_cut(machine, last.machine)
                 || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
-        let is_forgotten = (!is_second || is_unseen)
+        if is_second && is_unseen {
+            self.unseen_at.insert(key.clone(), world.now());
+        }
+        let may_overlap = self
+            .unseen_at
+            .get(&key)
+            .is_some_and(|at| world.now() < *at + STOPPED_WITHIN);
+        let is_forgotten = (!is_second || may_overlap)
             && [machine, last.machine]
                 .iter()
                 .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
