@@ -159,3 +159,15 @@ fn the_last_copy_waits_for_a_long_grace_period() {
     let new = restored(&mut world, SECOND * 700);
     assert!(copies(&mut world, new).restore.unwrap().is_lossless());
 }
+
+#[test]
+fn a_standstill_does_not_use_up_the_wait_of_a_home_that_boots_alone() {
+    let mut world = with(&[DB], &[("restore_after", "never")], 3, 1);
+    world.cut_power(0);
+    world.links.partition(&[0], &[1, 2]);
+    world.boot(0);
+    pass(&mut world, SECOND);
+    world.freeze(0, SECOND * 20);
+    assert!(!until(&mut world, SECOND * 23, |world| !places(world).is_empty()));
+    assert!(until(&mut world, SECOND * 10, |world| places(world) == [0]));
+}
