@@ -21,6 +21,24 @@ impl Archive {
         self.on_disk = records;
     }
 
+    /// The images that a question could change, each with the stored record and the new one.
+    pub(crate) fn changes<'a>(
+        &'a self,
+        question: &'a RecordQuestion,
+    ) -> impl Iterator<Item = (&'a str, Option<&'a super::Record>, &'a super::Record)> {
+        let writes = question
+            .records
+            .iter()
+            .filter(|(_, new)| **new != super::Register::default());
+        writes.map(|(image, new)| {
+            (
+                image.as_str(),
+                self.on_disk.get(image).map(|own| &own.record),
+                &new.record,
+            )
+        })
+    }
+
     /// Answers a question. `vote`: see [`RecordAnswer::vote`].
     ///
     /// # Errors

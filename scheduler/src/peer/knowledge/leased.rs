@@ -126,6 +126,17 @@ impl Leased {
         hold.filter(|hold| hold.until > least)
     }
 
+    /// Of leases that are needed together, leaves only the first until this node has it. Otherwise two nodes could get
+    /// some each, and wait for each other for ever.
+    pub(crate) fn keep_order(&self, wanted: &mut BTreeSet<ServiceId>) {
+        if let Some(first) = wanted
+            .first()
+            .filter(|first| !self.held.contains_key(first))
+        {
+            *wanted = [*first].into();
+        }
+    }
+
     /// Like [`Self::lasting`], with the grace of a lease of data.
     pub(crate) fn with_grace(&self, key: &ServiceId, now: Duration) -> Option<Hold> {
         let hold = self.lasting(key, now)?;

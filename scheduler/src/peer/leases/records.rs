@@ -14,6 +14,7 @@ use crate::{
     mirror::{Archive, RecordAnswer, RecordQuestion, Records},
     peer::{
         Effect, Knowledge, Outbox, Ticket,
+        orders::volume::mirrors,
         replication::calls::{Calls, Purpose},
     },
 };
@@ -31,7 +32,7 @@ pub(super) struct Recording {
     pub(super) asks_at: Option<Duration>,
 }
 
-/// Voters refuse the questions of a worker, unless it is one of them and must still hand its records over.
+/// Whether a node is one of the voters, and must still hand its records over. Even a worker may do that.
 fn is_handing_over(voters: &Voters, node: &NodeId) -> bool {
     !voters.votes_alone() && voters.nodes().contains(node)
 }
@@ -54,14 +55,12 @@ impl Leases {
             },
         ) = (known.clock.now.boot, &mut self.recording);
         let (last, mut questions) = (asks_at.take().filter(|at| now < *at), Vec::new());
-        if known.desired.is_demoted() && !is_handing_over(voters, &known.me()) {
-            return;
-        }
+        let may_hand_over = !known.desired.is_demoted() || is_handing_over(voters, &known.me());
         let all = known
             .leased
             .exchanges
             .values_mut()
-            .chain(archive.handover(&self.voter));
+            .chain(archive.handover(&self.voter).filter(|_| may_hand_over));
         for exchange in all.filter(|exchange| exchange.result().is_none()) {
             *asks_at = last.or(Some(now + AGAIN_AFTER));
             if last.is_none() || !exchange.has_asked(voters) {
@@ -99,6 +98,7 @@ impl Leases {
         records: RecordQuestion,
     ) -> Option<Answer> {
         let is_trusted = self.scope.trusts(&known.desired, &from)
+            || self.concerns_only(known, from, &records)
             || self
                 .holder
                 .voters()
@@ -125,6 +125,24 @@ impl Leases {
             },
         );
         None
+    }
+
+    /// Whether a question changes only images that are at home on this worker, and makes no manager's replica stale.
+    fn concerns_only(&self, known: &Knowledge, worker: NodeId, question: &RecordQuestion) -> bool {
+        let desired = &known.desired;
+        self.recording
+            .archive
+            .changes(question)
+            .all(|(image, stored, new)| {
+                let mut homes = desired.services_of(image).filter_map(|one| {
+                    desired
+                        .catalog
+                        .home(&(one.record.id, crate::task::Slot::Number(1)))
+                });
+                homes.any(|home| home.node == worker.to_string())
+                    && stored.is_some_and(|stored| mirrors::is_left_to(desired, stored, worker))
+                    && new.current.iter().all(|node| *node == worker)
+            })
     }
 
     /// Answers a question about records, or lets it wait for the disk. For any other question, returns the answer.

@@ -223,23 +223,11 @@ fn an_app_goes_on_if_its_home_is_demoted_while_the_mirror_is_turned_on_or_off() 
             true => with(&[DB], &[("every", "1h")], 4, 6),
             false => with_mirror(4, 6),
         };
-        let (before, node) = (writes(&world, 0), world.machines[0].id());
+        let before = writes(&world, 0);
         world.kill_agent(0);
         let order = update(&mut world, 1, &mirrored(is_on, 2));
         world.order(1, order);
-        let known = view(&mut world, 1).nodes[&node].clone();
-        let spec = shoal_scheduler::spec::NodeSpec {
-            role: "worker".to_owned(),
-            ..known.spec
-        };
-        world.order(
-            1,
-            Order::UpdateNode {
-                node,
-                version: known.version,
-                spec,
-            },
-        );
+        demote_home(&mut world);
         pass(&mut world, SECOND / 2);
         world.boot(0);
         pass(&mut world, SECOND * 180);
@@ -251,4 +239,43 @@ fn an_app_goes_on_if_its_home_is_demoted_while_the_mirror_is_turned_on_or_off() 
         );
         assert!(writes(&world, places(&world)[0]).starts_with(&before));
     }
+}
+
+#[test]
+fn a_demoted_home_with_the_only_current_replica_goes_on_also_after_a_power_cut() {
+    let mut world = with_mirror(4, 3);
+    world.runtime.copy = SECOND * 3_600..=SECOND * 3_600;
+    for machine in 1..4 {
+        world.cut_power(machine);
+        world.boot(machine);
+        pass(&mut world, SECOND * 30);
+    }
+    assert_warns(&mut world, 1, "writes are on one disk only");
+    let before = writes(&world, 0);
+    demote_home(&mut world);
+    for _ in 0..2 {
+        pass(&mut world, SECOND * 180);
+        assert_eq!(places(&world), [0]);
+        assert!(writes(&world, 0).starts_with(&before));
+        assert_warns(&mut world, 1, "shoal node promote");
+        world.cut_power(0);
+        world.boot(0);
+    }
+}
+
+fn demote_home(world: &mut World) {
+    let node = world.machines[0].id();
+    let known = view(world, 1).nodes[&node].clone();
+    let spec = shoal_scheduler::spec::NodeSpec {
+        role: "worker".to_owned(),
+        ..known.spec
+    };
+    world.order(
+        1,
+        Order::UpdateNode {
+            node,
+            version: known.version,
+            spec,
+        },
+    );
 }

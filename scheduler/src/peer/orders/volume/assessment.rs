@@ -201,7 +201,8 @@ fn with_replicas(known: &Knowledge, group: &Group, mut home: Home) -> (Home, Opt
     }
     if home == Home::Healthy && is_demoted(&group.from) {
         home = Home::Sick {
-            why: "the mirror has stopped, because workers have no replicas".to_owned(),
+            why: "writes are not mirrored, because it is a worker (see shoal node promote)"
+                .to_owned(),
             persistence: Persistence::Chronic,
             is_readable: true,
             failure: None,

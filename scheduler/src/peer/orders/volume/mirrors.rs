@@ -4,7 +4,7 @@ use shoal_membership::NodeId;
 
 use super::{copies, group::Group};
 use crate::{
-    mirror::REPLICAS,
+    mirror::{REPLICAS, Record},
     observed::ImageReport,
     order::OrderError,
     peer::{Knowledge, knowledge::Desired},
@@ -22,6 +22,14 @@ pub(in crate::peer) fn report_of(
     let mut all = known.nodes.data_of(&known.clock, node).images.into_iter();
     all.find(|(name, _)| name == image)
         .map(|(_, report)| report)
+}
+
+/// Whether a record lists this node, and no manager beside it.
+pub(in crate::peer) fn is_left_to(desired: &Desired, record: &Record, node: NodeId) -> bool {
+    record.current.contains(&node)
+        && desired
+            .promoted()
+            .all(|other| other == node || !record.current.contains(&other))
 }
 
 impl Group {

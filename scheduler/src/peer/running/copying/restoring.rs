@@ -208,6 +208,7 @@ impl Orphan {
                 copy.keeper != me,
             )
         });
+
         let (Some(since), Some((turn, _)), Some(copy)) = (self.due_since, turn, copy) else {
             return;
         };
@@ -215,6 +216,7 @@ impl Orphan {
             return;
         }
         self.leases = leases_of(known, &self.group).unwrap_or_default();
+        known.leased.keep_order(&mut self.leases);
         if self.lease_number(known).is_none() {
             jobs.is_due(now + PACE, now);
             return;

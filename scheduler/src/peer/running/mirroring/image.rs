@@ -96,7 +96,7 @@ impl Image {
                 || self.is_donor
                 || self.is_taking_over);
         let must_yield = known.life.is_leaving()
-            || known.desired.is_demoted()
+            || (known.desired.is_demoted() && !self.stays_on_worker(known))
             || self
                 .app
                 .copied
@@ -128,6 +128,13 @@ impl Image {
             self.adopt_strays(known, out);
         }
         self.duty = Some(duty.unwrap_or_else(|| self.serving(known, name, usage, may_change)));
+    }
+
+    /// Whether this node is the home, and no manager has all writes. It then goes on without replicas, even as a worker.
+    pub(super) fn stays_on_worker(&self, known: &Knowledge) -> bool {
+        self.app.home == Some(known.me())
+            && self.is_current(known)
+            && mirrors::is_left_to(&known.desired, self.record(), known.me())
     }
 
     /// Whether this node copies the volumes out for a home that was demoted before it could do so.
@@ -262,6 +269,7 @@ impl Image {
         self.claiming.claim.take_if(|_| !may_lead);
         if may_lead {
             self.want_leases(known, name);
+            known.leased.keep_order(&mut self.leases);
             if self
                 .leases
                 .iter()
@@ -278,7 +286,7 @@ impl Image {
                 .claiming
                 .read_at
                 .is_some_and(|at| known.clock.now.monotonic < at + STALE_READS_EVERY);
-        if self.is_waiting && !rests && !known.desired.is_demoted() {
+        if self.is_waiting && !rests {
             self.claiming
                 .read(known, out, name, self.reminder(known, name));
         }
@@ -292,7 +300,7 @@ impl Image {
             known.nodes.presence.is_alive(&home)
                 && mirrors::report_of(known, &home, name).is_some_and(|one| one.is_primary)
         });
-        (self.is_current(known) && !self.status.is_fed && !is_served)
+        (self.is_current(known) && !self.status.is_fed && !is_served && !known.desired.is_demoted())
             .then(|| self.status.header.clone())
     }
 
@@ -316,7 +324,10 @@ impl Image {
         self.leases.extend(slots.filter_map(|(service, slot)| {
             lease_of(&known.desired.catalog.services().get(service)?.spec, *slot)
         }));
-        self.leases.insert(lease_key(&format!("{name}/mirror")));
+        // A worker gets only the leases of its tasks.
+        if !known.desired.is_demoted() {
+            self.leases.insert(lease_key(&format!("{name}/mirror")));
+        }
     }
 
     fn serving(&self, known: &Knowledge, name: &str, usage: &Usage<'_>, may_change: bool) -> Duty {

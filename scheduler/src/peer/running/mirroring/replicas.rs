@@ -29,6 +29,7 @@ pub(super) fn choose(
         .unwrap_or_default();
     let mut nodes = Vec::from_iter(desired.catalog.roster().keys().copied().filter(|node| {
         *node != known.me()
+            && !desired.is_demoted()
             && !desired.registry.trust().is_demoted(node)
             && !desired.is_distant(node)
             && known.nodes.phase_of(&known.clock, node) != Phase::Leaving

@@ -59,7 +59,7 @@ impl Image {
                     .is_none_or(|one| !one.volumes.contains(volume))
         };
         known.desired.is_demoted()
-            && !self.status.header.volumes.contains_key(volume)
+            && !self.lists(volume)
             && self.status.proposal.is_none()
             && Group::names_on(&known.desired, &known.me()).contains(volume)
             && known.life.has_synced
@@ -87,7 +87,7 @@ impl Image {
                 "it is on {0}. To move this task's data there: shoal volume move {service} 1 {0}",
                 known.desired.name_for_people(&home)
             ),
-            _ if known.desired.is_demoted() => {
+            _ if known.desired.is_demoted() && !self.stays_on_worker(known) => {
                 "only managers have replicas. See shoal node promote".to_owned()
             }
             _ if self.is_stale => "this machine's replica lacks the latest writes".to_owned(),
