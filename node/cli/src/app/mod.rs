@@ -1,5 +1,6 @@
 //! `shoal app`, and the orders about whole apps that other commands give. The cluster carries them out.
 
+mod moves;
 mod older_agent;
 mod ordering;
 
@@ -91,6 +92,17 @@ pub(crate) async fn run(session: &mut Session, command: AppCommand) -> Result<()
                 "there is no app {}: see shoal status",
                 harmless(app)
             )));
+        }
+    }
+    if record.operation.is_none()
+        && let Some(state) = moves::under_way(session, app).await?
+    {
+        match &command {
+            AppCommand::Watch { .. } => return moves::watch(session, app).await,
+            AppCommand::Cancel { plan: true, .. } => {
+                return session.out.line(&format!("This move would end: {state}"));
+            }
+            _ => {}
         }
     }
     match &command {

@@ -34,7 +34,7 @@ pub(crate) struct App {
 }
 
 /// `None`: the agent lacks the path, or the person's role does not allow it.
-async fn ask<T: DeserializeOwned>(
+pub(super) async fn ask<T: DeserializeOwned>(
     session: &Session,
     target: Target,
 ) -> Result<Option<T>, CliError> {
@@ -206,6 +206,11 @@ fn line_for(change: &Change) -> String {
             spec,
             ..
         } => format!("Creating service {}", spec::name(spec)),
+        Change::Put { spec, .. }
+            if shoal_api_types::apps::stopped::is_stopped(&spec::of_service(spec)) =>
+        {
+            format!("Stopping service {}", spec::name(spec))
+        }
         Change::Put {
             existing: Some((id, _)),
             spec,

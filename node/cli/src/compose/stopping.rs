@@ -5,7 +5,10 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::future::try_join_all;
 use shoal_api_types::{
-    apps::stopped,
+    apps::{
+        request::{AppRequest, Change},
+        stopped,
+    },
     objects::{Containers, Service, Task},
 };
 use shoal_client::{
@@ -258,38 +261,40 @@ pub(super) async fn stop(
     services: &[Deployed],
     ending: Ending,
 ) -> Result<(), CliError> {
-    for wave in waves(services) {
-        for service in wave.iter().filter(|one| !stopped::is_stopped(&one.spec)) {
-            session
-                .out
-                .line(&format!("Stopping service {}", service.spec.name))?;
-            Halt::of(session, [vec![*service]], ending)
-                .await?
-                .run(session)
-                .await?;
-            // An update may have ended meanwhile, which changes the version.
-            let now: Service = session
-                .client
-                .get(
-                    Target::new("/services")
-                        .segment(service.id())
-                        .with("as-written", true),
-                )
-                .await?;
-            session
-                .client
-                .post(
-                    Target::update("/services", &now, WriteArgs::default()),
-                    Some(&stopped_spec(&now)),
-                )
-                .await?;
-        }
-        until_stopped(session, &wave).await?;
+    let Some(project) = services.first().and_then(|one| one.spec.stack()) else {
+        return Ok(());
+    };
+    let (app, order) = (
+        App::ready(session, project).await?,
+        waves(services).concat(),
+    );
+    app.check_idle()?;
+    Halt::of(session, waves(services), ending)
+        .await?
+        .run(session)
+        .await?;
+    let mut request = AppRequest {
+        changes: Vec::new(),
+        options: Default::default(),
+    };
+    request.options.no_snapshot = true;
+    for service in order.iter().filter(|one| !stopped::is_stopped(&one.spec)) {
+        // An update may have ended meanwhile, which changes the version.
+        let now: Service = session
+            .client
+            .get(
+                Target::new("/services")
+                    .segment(service.id())
+                    .with("as-written", true),
+            )
+            .await?;
+        request
+            .changes
+            .push(Change::put(Some(&now), stopped_spec(&now), None));
     }
-    match services.first().and_then(|one| one.spec.stack()) {
-        Some(project) => until_scaled_down(session, project).await,
-        None => Ok(()),
-    }
+    app.order(session, request, WriteArgs::default()).await?;
+    until_stopped(session, &order).await?;
+    until_scaled_down(session, project).await
 }
 
 /// Waits until this agent has heard of the end of the tasks that a project no longer has, so that the next command does not list them.

@@ -68,6 +68,11 @@ impl Running {
                     || asked.iter().any(|(id, _)| *id == other.id)
                     || (all_go && known.tasks.own.get(&other.id).is_some())
                     || is_being_replaced(known, service, other)
+                    || (service.spec.project().is_some()
+                        && !known
+                            .placing
+                            .slots
+                            .contains_key(&(other.service, other.slot)))
             };
             let dependents = dependents(known, task.report.service);
             let is_awaited = dependents.iter().any(|service| {

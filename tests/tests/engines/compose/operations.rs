@@ -55,6 +55,29 @@ fn each_operation_finishes_without_its_client() {
     app.kill_at(1, "shoal snapshot restore $(cat id)", "Stopping service");
     app.soon_has("1: 0 1");
     app.soon("c -p alone ps -q | wc -l", "2");
+    app.sh("c -p alone exec db dd if=/dev/urandom of=/data/1 bs=1M count=8");
+    app.kill_at(
+        1,
+        "shoal volume move --limit 10k alone_db 1 m2",
+        "alone_db.1",
+    );
+    app.soon_on(3, "shoal app cancel alone", "alone");
+    app.soon(
+        "shoal app cancel --plan alone",
+        "alone has no operation in progress",
+    );
+    app.kill_at(
+        1,
+        "shoal volume move --limit 1m alone_db 1 m2",
+        "alone_db.1",
+    );
+    assert_eq!(
+        app.sh("shoal app watch alone | tail -n 1"),
+        "The data of alone is on m2"
+    );
+    app.soon_has("1: 0 1");
+    app.kill_at(1, "shoal compose -p alone stop", "Stopping service");
+    app.soon("c -p alone ps -q | wc -l", "0");
     app.sh("c down -v");
 }
 
@@ -104,4 +127,20 @@ fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() 
     lab.run(&["kill", "2"]).ok();
     app.soon_has("1: 1");
     assert_eq!(app.sh("shoal app watch old"), "The undo of old is done");
+
+    lab.run(&["boot", "2"]).ok();
+    app.soon("shoal node ls | grep -c Ready", "3");
+    app.sh("shoal snapshot create old");
+    lab.run(&["kill", "1"]).ok();
+    app.soon_on(3, "shoal node ls | grep -c Down", "1");
+    app.kill_at(
+        3,
+        "shoal recover old --force",
+        "Stopping service\\|Restoring volume",
+    );
+    app.soon_on(
+        3,
+        "timeout 20 shoal compose -p old exec db busybox ls /data",
+        "1",
+    );
 }

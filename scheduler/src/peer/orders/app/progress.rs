@@ -5,7 +5,10 @@ use std::time::Duration;
 use shoal_membership::NodeId;
 
 use super::{
-    super::{draft_order, volume::copies::first_used_at},
+    super::{
+        draft_order,
+        volume::{copies::first_used_at, moving},
+    },
     Draft, checks, entry, millis, parts, pretend, rehearse,
 };
 use crate::{
@@ -218,10 +221,9 @@ pub(in crate::peer::orders) fn draft_cancel(
                 .unwrap_or_default(),
         )
     })?;
-    let operation = record
-        .operation
-        .as_ref()
-        .ok_or_else(|| OrderError::Volume(format!("{app} has no operation in progress")))?;
+    let Some(operation) = &record.operation else {
+        return cancel_moves(known, out, by, app);
+    };
     if operation.is_committed() && !force {
         let risk = match operation.kind {
             OperationKind::Update => "the new version would start without a snapshot",
@@ -250,4 +252,44 @@ pub(in crate::peer::orders) fn draft_cancel(
         id,
         ..Draft::default()
     })
+}
+
+/// A move needs no operation: its order is an entry of its own, which the home of the data carries out.
+fn cancel_moves(
+    known: &mut Knowledge,
+    out: &mut Outbox,
+    by: Option<GrantId>,
+    app: &str,
+) -> Result<Draft, OrderError> {
+    let (desired, mut all) = (&known.desired, Draft::default());
+    let is_moving = |slot: &SlotKey| {
+        desired.services_of(app).any(|one| one.record.id == slot.0)
+            && moving::order_of(desired, slot).is_some()
+    };
+    let slots = Vec::from_iter(
+        desired
+            .catalog
+            .homes()
+            .map(|(slot, _)| slot)
+            .filter(is_moving),
+    );
+    if slots.is_empty() {
+        return Err(OrderError::Volume(format!(
+            "{app} has no operation in progress, and no order to move"
+        )));
+    }
+    for (service, slot) in slots {
+        all.append(draft_order(
+            known,
+            out,
+            by,
+            Order::MoveVolume {
+                service,
+                slot,
+                node: None,
+                rate_max: 0,
+            },
+        )?);
+    }
+    Ok(all)
 }
