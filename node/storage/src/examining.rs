@@ -37,6 +37,8 @@ pub(crate) struct Usage {
 #[derive(Default)]
 pub(crate) struct Examiner {
     probes: WriteProbes,
+    /// The volumes whose last fault was that another folder has taken their place.
+    pub(crate) exchanged: BTreeSet<String>,
     /// For each volume: its folder and the disks in that, as they last matched. Empty after a fault.
     held: BTreeMap<String, Vec<(PathBuf, File)>>,
 }
@@ -53,6 +55,7 @@ impl Examiner {
     /// Lets go of the disks of all other volumes.
     pub(crate) fn retain(&mut self, is_watched: impl Fn(&str) -> bool) {
         self.held.retain(|name, _| is_watched(name));
+        self.exchanged.retain(|name| is_watched(name));
     }
 
     /// The folders that are held open.
@@ -67,6 +70,7 @@ impl Examiner {
     pub(crate) fn volume(&mut self, volume: &LocalVolume, usage: Usage) -> Option<DiskFault> {
         let (name, path) = (&volume.name, volume.contents());
         let before = self.held.insert(name.clone(), Vec::new());
+        self.exchanged.remove(name);
         let sickness = |words, is_readable| {
             Some(DiskFault {
                 volume: Some(name.clone()),
@@ -93,10 +97,9 @@ impl Examiner {
                 return None;
             }
             // Files that a person has put there may be the newest data, which no copy may replace.
-            return sickness(
-                mismatch.advice(name),
-                matches!(mismatch, Mismatch::Exchanged(_)),
-            );
+            let is_exchanged = matches!(mismatch, Mismatch::Exchanged(_));
+            self.exchanged.extend(is_exchanged.then(|| name.clone()));
+            return sickness(mismatch.advice(name), is_exchanged);
         }
         if usage.is_protected && usage.is_running {
             // If the disk is full, the next look tries again.

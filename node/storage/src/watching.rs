@@ -108,6 +108,9 @@ async fn watch_disks(shared: &Shared) {
                 tracing::warn!(fault = %fault.words, "a disk of this machine has failed");
             }
             told.clone_from(&faults);
+            shared
+                .tell(Finding::Exchanged(examiner.exchanged.clone()))
+                .await;
             shared.tell(Finding::DiskFaults(faults)).await;
         }
     }

@@ -18,6 +18,8 @@ pub enum Finding {
     CopyWanted(String),
     /// The state of the image with this name. The driver must report all that exist before the first input.
     Image(String, Box<crate::mirror::ImageStatus>),
+    /// The volumes with faults whose paths lead to other folders. Only a user knows which has the right data.
+    Exchanged(std::collections::BTreeSet<String>),
     /// The machine is about to reboot.
     Reboots,
 }

@@ -109,9 +109,7 @@ impl Situation {
                 self.absent_keepers.join(" or ")
             ),
             Step::Blocked(Obstacle::NoStandby | Obstacle::NoLastCopy) if self.is_readable() => {
-                format!(
-                    "the data can't move: {why}. Once you have solved that, it moves within six minutes. {repair}"
-                )
+                format!("the data can't move: {why}. Shoal tries again every few minutes. {repair}")
             }
             Step::Blocked(Obstacle::NoStandby | Obstacle::NoLastCopy) => {
                 format!("{copy} can't be restored: {why}. Solve that, or start {home}")

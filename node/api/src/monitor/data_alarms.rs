@@ -10,6 +10,7 @@ use super::{
     failures::node_name,
     patience::{Failing, Patience},
 };
+use shoal_scheduler::recovery::{CopiedData, Step};
 
 /// A copy that has failed is tried again after its interval, or after this time.
 const AGAIN_AFTER_MAX: Duration = Duration::from_secs(60);
@@ -98,6 +99,33 @@ impl DataAlarms {
                 .or_insert_with(|| text.clone());
         }
         alarms
+    }
+}
+
+/// Copies fail while their home is sick. If the app has an alarm already, that one names the cause.
+pub(super) fn drop_consequences(
+    protection: &mut Protection,
+    view: &ClusterView,
+    copied: &[CopiedData],
+    alarms: &Alarms,
+) {
+    let told = copied.iter().filter(|data| {
+        data.step != Step::Stay
+            && data
+                .services
+                .iter()
+                .any(|id| alarms.contains_key(&Subject::Service(*id)))
+    });
+    for service in told
+        .flat_map(|data| &data.services)
+        .filter_map(|id| view.services.get(id))
+    {
+        for volume in &mut protection.volumes {
+            volume.trouble.take_if(|_| {
+                volume.service == service.spec.name
+                    && volume.copies.iter().all(|copy| !copy.is_damaged)
+            });
+        }
     }
 }
 

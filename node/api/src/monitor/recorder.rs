@@ -97,7 +97,13 @@ impl Recorder {
                     .iter()
                     .map(|(service, words)| (Subject::Service(*service), words.clone())),
             );
-            let protection = Protection::of(&view, &self.data.borrow(), None, now.as_secs());
+            let mut protection = Protection::of(&view, &self.data.borrow(), None, now.as_secs());
+            super::data_alarms::drop_consequences(
+                &mut protection,
+                &view,
+                &overview.borrow().copied,
+                &current,
+            );
             current.extend(of_data.current(&view, &protection, &alarms, now));
             let sites = sites::states(&view, &self.certificates.borrow_and_update(), now);
             current.extend(of_sites.current(&sites, &self.addresses.borrow(), &alarms, now));

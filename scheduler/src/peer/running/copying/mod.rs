@@ -66,6 +66,7 @@ struct Machine {
     faults: Vec<DiskFault>,
     /// The same for the images of mirrored volumes.
     image_faults: Vec<DiskFault>,
+    exchanged: std::collections::BTreeSet<String>,
     other_writers: Vec<OtherWriter>,
     reboots: bool,
     health: health::Health,
@@ -138,6 +139,7 @@ impl Copying {
         match finding {
             Finding::DiskFaults(faults) => self.machine.faults = faults,
             Finding::OtherWriters(writers) => self.machine.other_writers = writers,
+            Finding::Exchanged(volumes) => self.machine.exchanged = volumes,
             Finding::Image(..) => {}
             Finding::Reboots => self.machine.reboots = true,
             Finding::Paused(name, pause) => {

@@ -224,6 +224,13 @@ impl Held {
         if !self.report.failure.is_empty() && jobs.is_due(self.failed_at + AGAIN_AFTER, now) {
             self.report.failure.clear();
         }
+        if machine
+            .exchanged
+            .iter()
+            .any(|name| self.group.volumes.contains_key(name))
+        {
+            "only you know which folder is the right one".clone_into(&mut self.report.failure);
+        }
         if sickness.is_none()
             && self
                 .departure
