@@ -72,6 +72,12 @@ pub(crate) async fn route(
             .is_some_and(|node| !node.facts.lacks_level(ServiceSpec::CONTAINERS_LEVEL))
     };
     if let Some(task) = holder.filter(|task| !stops || can_halt(task.node)) {
+        if action == "restart" && handle.engine.is_frozen(&task.report.container) {
+            return ApiError::Unavailable(format!(
+                "can't restart container {name}: it is frozen until its machine reaches most voters"
+            ))
+            .into_response();
+        }
         let (answer, key) = (next.run(request).await, task.key());
         if answer.status().is_success() {
             let agrees = |view: &Arc<ClusterView>| {
@@ -82,6 +88,20 @@ pub(crate) async fn route(
             is_seen_within(NEWS_TIME_MAX, &handle, agrees).await;
         }
         return answer;
+    }
+    let last = view
+        .tasks
+        .values()
+        .filter(|task| {
+            (task.report.service, task.report.slot) == (service.id, slot)
+                && !task.report.container.is_empty()
+        })
+        .max_by_key(|task| task.report.created_at);
+    if holder.is_none()
+        && !stopped::is_stopped(&service.spec)
+        && last.is_some_and(|task| !task.node_is_alive && !task.report.state.is_terminal())
+    {
+        return ApiError::Unavailable(format!("can't {action} container {name}: its machine does not answer. To {action} its service: shoal compose {action}")).into_response();
     }
     if !is_single(&service.spec) {
         return next.run(request).await;

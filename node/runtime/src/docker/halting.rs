@@ -5,7 +5,8 @@
 //! place meanwhile, the task goes on with the clone.
 
 use bollard::models::{
-    ContainerStateStatusEnum as Status, ContainerSummaryStateEnum as ListedState,
+    ContainerInspectResponse, ContainerStateStatusEnum as Status,
+    ContainerSummaryStateEnum as ListedState,
 };
 use shoal_host::wall_time;
 use shoal_scheduler::task::TaskId;
@@ -13,6 +14,7 @@ use shoal_scheduler::task::TaskId;
 use super::{EngineClient, EngineRefusal, strays, watcher::Watcher, watchers::Shared};
 use crate::{Assignment, Change, Live};
 
+const FROZEN_PACE: std::time::Duration = std::time::Duration::from_secs(1);
 /// SIGINT, SIGQUIT, SIGKILL and SIGTERM. Programs take the other signals for commands, such as a reload.
 const STOP_SIGNALS: [&str; 4] = ["2", "3", "9", "15"];
 
@@ -26,6 +28,11 @@ pub(super) fn halted(container: &str) -> Change {
 }
 
 impl Shared {
+    /// Whether a task's fence has frozen it, and has not thawed it since.
+    pub(super) fn is_frozen(&self, task: TaskId) -> bool {
+        self.fences.frozen_until(task) == Some(std::time::Duration::MAX)
+    }
+
     /// Notes an event of a task's container. An inspection does not tell why a container has ended.
     pub(super) fn note_event(&self, task: TaskId, action: &str, signal: Option<&str>) {
         self.change(task, |task| match action {
@@ -51,6 +58,18 @@ impl Shared {
 }
 
 impl EngineClient {
+    /// Whether the container with this id is frozen, because its lease has ended.
+    #[must_use]
+    pub fn is_frozen(&self, container: &str) -> bool {
+        self.0.as_ref().is_some_and(|shared| {
+            shared.tasks().iter().any(|(id, task)| {
+                !task.has_ended
+                    && task.container.as_deref() == Some(container)
+                    && shared.is_frozen(*id)
+            })
+        })
+    }
+
     /// Kills the container of a task so that its restart policy applies.
     ///
     /// # Errors
@@ -73,6 +92,23 @@ impl Watcher {
         self.shared
             .change(self.task(), |task| task.is_stopped_by_hand)
             == Some(true)
+    }
+
+    /// Finds out whether `docker restart` has stopped a container, and could not start it for lack of a lease. Its task then
+    /// ends, and a successor starts the container once there is a lease.
+    pub(super) fn note_failed_restart(&self, found: &ContainerInspectResponse) {
+        let error = found
+            .state
+            .as_ref()
+            .and_then(|state| state.error.as_deref());
+        if self.is_stopped_by_hand()
+            && self.shared.is_frozen(self.task())
+            && error.is_some_and(|error| !error.is_empty())
+        {
+            self.shared.ends.record_stop(self.task());
+            self.shared
+                .change(self.task(), |task| task.is_stopped_by_hand = false);
+        }
     }
 
     /// Keeps a slot halted after a reboot or a lost lease. A user's order to start it changes its template.
@@ -128,6 +164,8 @@ impl Watcher {
         }
         tokio::select! {
             () = self.look.notified() => {}
+            // A failed start causes no event.
+            () = tokio::time::sleep(FROZEN_PACE), if self.shared.is_frozen(self.launch.task) => {}
             Ok(()) = self.wishes.changed() => {}
         }
     }

@@ -232,6 +232,9 @@ impl Watcher {
         loop {
             self.tell_trouble();
             let inspected = self.inspect(&container, &last_seen).await;
+            if let Some((_, found)) = &inspected {
+                self.note_failed_restart(found);
+            }
             let observed = inspected
                 .as_ref()
                 .map(|(_, found)| self.observe(found, was_unhealthy));

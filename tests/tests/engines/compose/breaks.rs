@@ -42,6 +42,14 @@ fn a_pause_ends_without_the_agent_and_only_the_fence_ends_a_freeze() {
     app.soon(STATE, "writes");
     assert_eq!(app.sh(PROCESS), process);
 
+    all("block", &["1", "2", "3"]);
+    app.soon(&format!("test -e {lease} || echo frozen"), "frozen");
+    app.sh("docker -H unix:///run/shoal/shoal.sock restart nap-db-1 2>&1 | grep 'is frozen'; ! docker restart -t 1 nap-db-1");
+    assert_eq!(app.sh(STATE), "still");
+    all("unblock", &["1", "2", "3"]);
+    app.soon(STATE, "writes");
+    let process = app.sh(PROCESS);
+
     app.soon_on(2, "shoal node ls | grep -c Ready", "3");
     all("block", &["1"]);
     app.soon_on(
