@@ -106,6 +106,8 @@ pub enum PlantedBug {
     LapsedLeaseRenewed,
     /// A frozen task thaws when its node meets the voters again, before it has the lease. Breaks: one machine writes to a volume.
     ThawsTooEarly,
+    /// A standby drops a part of its journal before the changes are on its disk. Found like `ReplicaSkipsFlush`.
+    StandbySkipsFlush,
 }
 
 #[cfg(feature = "bugs")]

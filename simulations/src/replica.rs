@@ -36,6 +36,8 @@ pub(crate) struct Primary {
     pub(crate) proposal: Record,
     /// When each listed replica last answered.
     pub(crate) heard_at: BTreeMap<NodeId, Duration>,
+    /// The listed replicas that the opening of the term has not made equal yet.
+    pub(crate) awaited: BTreeSet<NodeId>,
     /// When each resync ends.
     pub(crate) resyncs: BTreeMap<NodeId, Duration>,
     /// When the last flush could have returned.
@@ -47,6 +49,10 @@ impl Helper {
         let mut status = ImageStatus::default();
         status.header = replica.map(|one| one.header.clone()).unwrap_or_default();
         status.proposal = self.primary.as_ref().map(|one| one.proposal.clone());
+        status.is_opening = self
+            .primary
+            .as_ref()
+            .is_some_and(|one| !one.awaited.is_empty());
         status.is_fed = self
             .session
             .is_some_and(|(_, at)| now < at + Duration::from_secs(3));

@@ -43,6 +43,7 @@ pub async fn run(mut args: AgentArgs) -> Result<(), Failure> {
     }
     migrate(&args.data_dir)
         .map_err(|error| format!("can't migrate the data directory: {error}"))?;
+    own_disk::move_copies(&args.data_dir, &systemd).await;
     args.join = token_text(&args)?;
     let socket = Socket::take(args.api.path().to_owned(), &systemd);
     let socket = socket.map_err(|error| error.to_string())?;

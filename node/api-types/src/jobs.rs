@@ -176,6 +176,36 @@ pub enum DataJob {
     Accept { volume: String },
     /// Answer: the id of the snapshot that is ready for a [`Job::Place`] of these volumes, if there is one.
     Fetched { volumes: Vec<SavedVolume> },
+    /// Fetch what differs between these volumes and a keeper's snapshot. With the name of the slot, rewrite that, too. Answer: [`Reverted`].
+    Revert {
+        keeper: String,
+        snapshot: String,
+        volumes: Vec<SavedVolume>,
+        slot: Option<String>,
+    },
+    /// Answer: a [`DiskUse`].
+    DiskUse,
+}
+
+/// What a [`DataJob::Revert`] has done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Reverted {
+    /// Nothing: the snapshot has to be restored as a whole.
+    NeedsWhole,
+    Fetched,
+    /// With the snapshot that has the replaced data.
+    Placed(Option<String>),
+}
+
+/// The bytes that a machine spends on protecting data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct DiskUse {
+    pub standbys: u64,
+    pub snapshots: u64,
+    pub replicas: u64,
 }
 
 /// Why a snapshot was made outside of the regular copies.
@@ -186,6 +216,8 @@ pub enum Purpose {
     Manual,
     /// Those of an app's versions stay, and the last ones: twice as many as [`UNDO_STEPS`].
     Update,
+    /// It has data that a restore replaces. Lists show that as [`FoundSnapshot::is_set_aside`].
+    SetAside,
 }
 
 /// How many updates of an app can be undone.
@@ -209,6 +241,29 @@ pub struct ListedSnapshot {
     #[serde(flatten)]
     pub found: FoundSnapshot,
     pub purpose: Option<Purpose>,
+}
+
+/// The same item in full. Unlike [`ListedSnapshot`], this type may get more fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct KeptCopy {
+    #[serde(flatten)]
+    pub found: FoundSnapshot,
+    pub purpose: Option<Purpose>,
+    /// Whether it is the present round of a standby, whose id restic does not know.
+    pub is_standby: bool,
+}
+
+impl KeptCopy {
+    /// A snapshot.
+    pub const fn new(found: FoundSnapshot, purpose: Option<Purpose>) -> Self {
+        Self {
+            found,
+            purpose,
+            is_standby: false,
+        }
+    }
 }
 
 /// The body of `POST /shoal/v1/snapshots/file`.

@@ -17,6 +17,7 @@ mod conflicts;
 mod connect;
 pub mod demo;
 mod demo_args;
+mod disk_use;
 mod environment;
 mod events;
 mod export;

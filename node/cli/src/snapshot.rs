@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
 use shoal_api_types::{
-    jobs::{DataJob, FileSource, FoundSnapshot, Job, ListedSnapshot, MadeSnapshot, Purpose},
+    jobs::{DataJob, FileSource, FoundSnapshot, Job, KeptCopy, MadeSnapshot, Purpose},
     objects::Volume,
 };
 use shoal_client::{
@@ -134,7 +134,7 @@ pub(crate) async fn run(session: &mut Session, command: SnapshotCommand) -> Resu
 pub(crate) async fn all(
     session: &mut Session,
     service: Option<String>,
-) -> Result<Vec<(Machine, ListedSnapshot)>, CliError> {
+) -> Result<Vec<(Machine, KeptCopy)>, CliError> {
     in_zone(session, service, None).await
 }
 
@@ -142,7 +142,7 @@ async fn in_zone(
     session: &mut Session,
     service: Option<String>,
     zone: Option<&str>,
-) -> Result<Vec<(Machine, ListedSnapshot)>, CliError> {
+) -> Result<Vec<(Machine, KeptCopy)>, CliError> {
     let (machines, listing) = (
         restoring::machines(session).await?,
         Job::ListSnapshots { service },
@@ -158,7 +158,7 @@ async fn in_zone(
     let answers: Vec<_> = answers.buffered(ASKED_AT_ONCE).collect().await;
     let mut all = Vec::new();
     for (answer, machine) in answers {
-        let (found, warnings): (Vec<ListedSnapshot>, Vec<String>) =
+        let (found, warnings): (Vec<KeptCopy>, Vec<String>) =
             answer.unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
         for warning in warnings {
             session.out.note(&format!(
@@ -169,7 +169,13 @@ async fn in_zone(
         }
         all.extend(found.into_iter().map(|one| (machine.clone(), one)));
     }
-    all.sort_by_cached_key(|(_, one)| (one.found.slot.clone(), seconds_of(&one.found)));
+    all.sort_by_cached_key(|(_, one)| {
+        (
+            one.found.slot.clone(),
+            seconds_of(&one.found),
+            !one.is_standby,
+        )
+    });
     Ok(all)
 }
 
@@ -179,9 +185,9 @@ fn seconds_of(snapshot: &FoundSnapshot) -> u64 {
 }
 
 pub(crate) fn find<'a>(
-    all: &'a [(Machine, ListedSnapshot)],
+    all: &'a [(Machine, KeptCopy)],
     id: &str,
-) -> Result<&'a (Machine, ListedSnapshot), CliError> {
+) -> Result<&'a (Machine, KeptCopy), CliError> {
     let found = all.iter().find(|(_, one)| short_id(&one.found.name) == id);
     found.ok_or_else(|| {
         CliError::failed(format!(
@@ -275,7 +281,7 @@ async fn make_in(
 
 async fn get(session: &mut Session, id: &str, args: &file::FileArgs) -> Result<(), CliError> {
     let all = all(session, None).await?;
-    let (keeper, ListedSnapshot { found, .. }) = find(&all, id)?;
+    let (keeper, KeptCopy { found, .. }) = find(&all, id)?;
     let specs = Vec::from_iter(
         restoring::services_of(session, None)
             .await?
@@ -308,12 +314,20 @@ async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let rows = all.into_iter().map(
         |(
             machine,
-            ListedSnapshot {
+            KeptCopy {
                 found: one,
                 purpose,
+                is_standby,
+                ..
             },
         )| {
-            let kind = if one.is_damaged {
+            let kind = if is_standby {
+                if one.is_damaged {
+                    "damaged standby"
+                } else {
+                    "standby"
+                }
+            } else if one.is_damaged {
                 "in a damaged repository"
             } else if one.is_set_aside {
                 "replaced by a restore"
@@ -345,7 +359,7 @@ async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
 async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
     let all = all(session, None).await?;
     each(ids, async |id: &String| {
-        let (machine, ListedSnapshot { found, .. }) = find(&all, id)?;
+        let (machine, KeptCopy { found, .. }) = find(&all, id)?;
 
         let target = Target::new("/shoal/v1/snapshots/forget").with("snapshot", &found.name);
         session.client.post(&target, None).await?;

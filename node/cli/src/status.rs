@@ -46,6 +46,13 @@ pub(crate) async fn run(session: &mut Session, args: &StatusArgs) -> Result<(), 
         false => session.out.data(screen(&status, session.out.has_colours))?,
     }
     session.out.flush()?;
+    if args.format != "json"
+        && args.zone.zone.is_none()
+        && let Some(table) = crate::disk_use::table(session).await
+    {
+        session.out.data(table)?;
+        session.out.flush()?;
+    }
     if status.alarms.is_empty() {
         Ok(())
     } else {

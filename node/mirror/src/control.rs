@@ -75,6 +75,8 @@ pub struct Status {
     pub image: ImageStatus,
     /// Whether the image is at [`Place::mount_point`].
     pub is_mounted: bool,
+    /// How many pieces of each replica the scrub has repaired in this term.
+    pub repaired: Vec<(NodeId, u64)>,
 }
 
 impl Place {

@@ -24,6 +24,27 @@ const HAS_ERRORS: u8 = 2;
 /// A link that is made and removed, to see whether ext4 takes writes. It needs no free block.
 const PROBE: &str = "probe";
 
+/// A commit waits for the dirty pages of other files. So a large upload may have only so many bytes of them.
+const DIRTY_MAX: &str = "2097152";
+/// The file that names the loop device with that limit, which would outlast the mount.
+const LIMITED: &str = "limited";
+
+/// Linux before 6.2 lacks these settings, and a container may not change them.
+fn limit_dirty_pages(device: &str, is_limited: bool) {
+    let settings = if is_limited {
+        [("strict_limit", "1"), ("max_bytes", DIRTY_MAX)]
+    } else {
+        [("strict_limit", "0"), ("max_ratio", "100")]
+    };
+    for (name, value) in settings {
+        let _ = fs::write(settings_of(device).join("bdi").join(name), value);
+    }
+}
+
+fn settings_of(device: &str) -> PathBuf {
+    Path::new("/sys/block").join(device.trim_start_matches("/dev/"))
+}
+
 /// The size of a new image for data of so many bytes.
 #[must_use]
 pub fn size_for(data: u64) -> u64 {
@@ -78,6 +99,12 @@ pub(crate) fn clean_up(place: &Place) {
     for path in [place.mount_point(), device_file(place)] {
         while unmount(&path, UnmountFlags::DETACH).is_ok() {}
     }
+    // If the device is in use, it may be that of another mirror by now.
+    if let Ok(device) = fs::read_to_string(place.run.join(LIMITED))
+        && !settings_of(&device).join("loop").exists()
+    {
+        limit_dirty_pages(&device, false);
+    }
     // So nothing can write there by mistake. This fails if it was never mounted.
     let _ = fs::remove_dir(place.mount_point());
 }
@@ -116,6 +143,8 @@ impl Mount {
         let device = run("findmnt", &["-fno", "SOURCE", "--mountpoint"], &[&point])?;
         // Without this, older kernels send each page by itself, which is only slower.
         let _ = run("losetup", &["--direct-io=on"], &[&device]);
+        fs::write(place.run.join(LIMITED), &device)?;
+        limit_dirty_pages(&device, true);
         Ok(Self {
             point,
             file,
@@ -169,6 +198,7 @@ impl Mount {
 
     pub(crate) fn end(mut self) -> Result<(), Error> {
         self.flush()?;
+        limit_dirty_pages(&self.device, false);
         run("umount", &["--lazy"], &[&self.point, &self.file]).map(drop)
     }
 }

@@ -33,6 +33,10 @@ pub(crate) enum Kind {
     Done = 10,
     /// From the replica: the session is over, for this reason. The number is 1 if a new session may work at once.
     Refusal = 11,
+    /// Flush, and then take this page of tags. A replica begins a session with its own pages, if both sides know tags.
+    Tags = 12,
+    /// Asks a replica that knows tags for the piece at this offset. The answer has the same kind.
+    Read = 13,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -41,10 +45,12 @@ pub(crate) struct Hello {
     pub(crate) size: u64,
     /// Whether the replica has answered in this session before.
     pub(crate) resumes: bool,
+    #[serde(default)]
+    pub(crate) knows_tags: bool,
 }
 
 impl Kind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::Hello,
         Self::Write,
         Self::Flush,
@@ -56,6 +62,8 @@ impl Kind {
         Self::Ping,
         Self::Done,
         Self::Refusal,
+        Self::Tags,
+        Self::Read,
     ];
 
     pub(crate) fn frame(self, number: u64, data: &[u8]) -> Vec<u8> {

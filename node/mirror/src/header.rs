@@ -1,5 +1,6 @@
 //! The file with a replica's header. It has two slots that are overwritten in turn, so that a change survives a power cut
-//! and needs no room on the disk. A slot is the checksum of the record, a length (4 bytes), and the record.
+//! and needs no room on the disk. A slot is the checksum of the record, a length (4 bytes), the record, and the checksum again.
+//! Versions that know no tags write only the first checksum, and they write a header whenever they change an image.
 
 use std::{
     fs::{self, File},
@@ -14,7 +15,8 @@ use shoal_scheduler::mirror::Record;
 pub(crate) const FILE: &str = "header";
 const SLOT_BYTES: usize = 64 << 10;
 
-fn slots(folder: &Path) -> io::Result<[Record; 2]> {
+/// Each record comes with whether its writer has kept the tags.
+fn slots(folder: &Path) -> io::Result<[(Record, bool); 2]> {
     let bytes = match fs::read(folder.join(FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         bytes => bytes?,
@@ -25,26 +27,40 @@ fn slots(folder: &Path) -> io::Result<[Record; 2]> {
         let record = rest
             .get(..u32::from_le_bytes(*length) as usize)
             .filter(|record| blake3::hash(record) == *checksum)?;
-        codec::decode(record).ok()
+        Some((
+            codec::decode(record).ok()?,
+            rest[record.len()..].starts_with(checksum),
+        ))
     };
     Ok([0, 1].map(|slot| open(slot).unwrap_or_default()))
 }
 
 /// The default if there is no header, or no image to which it could belong.
 pub(crate) fn read(folder: &Path) -> io::Result<Record> {
+    Ok(latest(folder)?.0)
+}
+
+pub(crate) fn keeps_tags(folder: &Path) -> io::Result<bool> {
+    Ok(latest(folder)?.1)
+}
+
+fn latest(folder: &Path) -> io::Result<(Record, bool)> {
     let all = slots(folder)?
         .into_iter()
         .filter(|_| folder.join("image").exists());
-    Ok(all.max_by_key(|record| record.stamp).unwrap_or_default())
+    Ok(all
+        .max_by_key(|(record, keeps_tags)| (record.stamp, !keeps_tags))
+        .unwrap_or_default())
 }
 
 /// Writes and flushes a record that is later than the header.
 pub(crate) fn write(folder: &Path, record: &Record) -> io::Result<()> {
-    let ([first, second], record) = (slots(folder)?, codec::encode(record));
+    let ([(first, _), (second, _)], record) = (slots(folder)?, codec::encode(record));
     let slot = [
         &blake3::hash(&record).as_bytes()[..],
         &(record.len() as u32).to_le_bytes(),
         &record,
+        blake3::hash(&record).as_bytes(),
     ]
     .concat();
     if slot.len() > SLOT_BYTES {

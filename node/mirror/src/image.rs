@@ -5,12 +5,18 @@ use std::{
     io,
     os::unix::fs::{DirBuilderExt, FileExt},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering::SeqCst},
+    sync::{
+        Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
 };
 
 use rustix::fs::{Advice, FallocateFlags, SeekFrom};
 
-use crate::{Error, header, index, needs};
+use crate::{
+    Error, header, index, locked, needs,
+    tags::{self, Tags},
+};
 
 pub(crate) const FILE: &str = "image";
 /// While this file exists, the image may be half written: see `stage.rs`.
@@ -22,6 +28,8 @@ pub(crate) const PIECE_BYTES: usize = 64 << 10;
 pub(crate) const PIECE: u64 = PIECE_BYTES as u64;
 pub(crate) const REGION: u64 = 64 * PIECE;
 pub(crate) const DIGEST_BYTES: usize = 16;
+/// Stands for the digest of a piece with a bad sector.
+pub(crate) const UNREADABLE: [u8; DIGEST_BYTES] = [0xff; DIGEST_BYTES];
 /// A file is flushed after this many bytes. So it takes little memory, and no flush takes long.
 pub(crate) const UNFLUSHED_MAX: u64 = 8 << 20;
 
@@ -40,6 +48,7 @@ pub(crate) struct Image {
     file: File,
     size: AtomicU64,
     unflushed: AtomicU64,
+    tags: Mutex<Tags>,
 }
 
 impl Image {
@@ -70,6 +79,7 @@ impl Image {
         Ok(Self {
             folder: folder.to_owned(),
             size: file.metadata()?.len().into(),
+            tags: Tags::open(folder, &file, header::keeps_tags(folder)?)?.into(),
             file,
             unflushed: 0.into(),
         })
@@ -77,6 +87,10 @@ impl Image {
 
     pub(crate) fn size(&self) -> u64 {
         self.size.load(SeqCst)
+    }
+
+    pub(crate) fn tags(&self) -> MutexGuard<'_, Tags> {
+        locked(&self.tags)
     }
 
     /// Makes the image at least this large.
@@ -90,7 +104,9 @@ impl Image {
     }
 
     pub(crate) fn truncate(&self, size: u64) -> io::Result<()> {
-        if self.size.fetch_min(size, SeqCst) > size {
+        let before = self.size.fetch_min(size, SeqCst);
+        if before > size {
+            self.tags().clear(size / REGION..before.div_ceil(REGION))?;
             self.file.set_len(size)
         } else {
             Ok(())
@@ -106,6 +122,8 @@ impl Image {
     }
 
     pub(crate) fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.tags()
+            .clear(offset / REGION..(offset + data.len() as u64).div_ceil(REGION))?;
         self.file.write_all_at(data, offset)?;
         if self.unflushed.fetch_add(data.len() as u64, SeqCst) >= UNFLUSHED_MAX {
             self.flush()
@@ -121,13 +139,14 @@ impl Image {
 
     /// The digests of the pieces in a region. That of zeros is zero, so holes need not be read.
     pub(crate) fn digests(&self, region: u64) -> io::Result<Vec<u8>> {
-        static ZEROS: [u8; PIECE_BYTES] = [0; PIECE_BYTES];
         let end = region.saturating_add(REGION).min(self.size());
         let (mut all, mut piece, mut offset) = (
             vec![0; index(end.saturating_sub(region) / PIECE) * DIGEST_BYTES],
             vec![0; PIECE_BYTES],
             region,
         );
+        // The cache would hide what the disk has.
+        rustix::fs::fadvise(&self.file, region, REGION.try_into().ok(), Advice::DontNeed)?;
         while offset < end {
             offset = match rustix::fs::seek(&self.file, SeekFrom::Data(offset)) {
                 Err(rustix::io::Errno::NXIO) => break,
@@ -139,14 +158,24 @@ impl Image {
             else {
                 break;
             };
-            self.read(offset, &mut piece)?;
-            if piece != ZEROS {
-                digest.copy_from_slice(&blake3::hash(&piece).as_bytes()[..DIGEST_BYTES]);
-            }
+            digest.copy_from_slice(
+                &self
+                    .read(offset, &mut piece)
+                    .map_or(UNREADABLE, |()| digest_of(&piece)),
+            );
             offset += PIECE;
         }
         Ok(all)
     }
+}
+
+pub(crate) fn digest_of(piece: &[u8]) -> [u8; DIGEST_BYTES] {
+    static ZEROS: [u8; PIECE_BYTES] = [0; PIECE_BYTES];
+    let mut digest = [0; DIGEST_BYTES];
+    if piece != ZEROS {
+        digest.copy_from_slice(&blake3::hash(piece).as_bytes()[..DIGEST_BYTES]);
+    }
+    digest
 }
 
 /// Removes a file, if it exists.
@@ -167,7 +196,7 @@ pub(crate) fn drop_header(folder: &Path) -> io::Result<()> {
 pub(crate) fn discard(folder: &Path, sets_aside: bool) -> io::Result<()> {
     let mut names = (1..u32::MAX).map(|number| folder.join(format!("{SET_ASIDE}{number}")));
     let aside = names.find(|path| !path.exists()).filter(|_| sets_aside);
-    for name in [FILE, WHOLE_STAGE, header::FILE, README.0]
+    for name in [FILE, WHOLE_STAGE, header::FILE, tags::FILE, README.0]
         .into_iter()
         .filter(|name| folder.join(name).exists())
     {

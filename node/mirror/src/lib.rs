@@ -25,6 +25,7 @@ mod primary;
 mod process;
 mod replica;
 mod stage;
+mod tags;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -121,9 +121,9 @@ impl Helper {
         match (self.primary.get(), &order) {
             (Some(_), Some(Order::Abort)) => std::process::exit(0),
             (Some(primary), Some(Order::Serve(service))) => {
-                primary.asked(Some(service), &mut status.image)
+                primary.asked(Some(service), &mut status)
             }
-            (Some(primary), _) => primary.asked(None, &mut status.image),
+            (Some(primary), _) => primary.asked(None, &mut status),
             (None, _) if self.replica.is_gone() => std::process::exit(0),
             (None, _) => {
                 (status.image.header, status.image.is_fed) =
@@ -146,7 +146,10 @@ impl Helper {
             self.pinned.check()?;
             match self.order() {
                 Some(Order::Serve(service)) => {
-                    if let Some(claim) = service.claim.clone()
+                    if let Some(claim) = service
+                        .claim
+                        .clone()
+                        .map(|claim| claim.keeping(&self.replica.header(), &service.replicas))
                         && let Some(image) = self.replica.promote(&claim, service.size)?
                     {
                         let primary = self.primary.get_or_init(|| {
@@ -196,7 +199,7 @@ impl Helper {
             thread::park_timeout(FLUSH_EVERY);
         }
         locked(&self.status).is_mounted = false;
-        mount.map_or(Ok(()), Mount::end)
+        mount.map_or(Ok(()), |mount| mount.end().map(|()| primary.close()))
     }
 }
 

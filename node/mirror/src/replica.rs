@@ -20,6 +20,7 @@ use crate::{
     image::{self, Image, PIECE},
     locked, needs,
     stage::{self, Stage},
+    tags,
 };
 
 /// A primary sends a frame each second.
@@ -152,11 +153,11 @@ impl Replica {
             .inspect(|hello| on_hello(hello.record.stamp.term))
             .ok_or(Error::Protocol)
             .and_then(|hello| self.greet(id, &hello));
-        let (connection, done) = match greeted {
+        let (connection, answer) = match greeted {
             Ok(greeted) => greeted,
             Err(error) => return refuse(stream, &error),
         };
-        stream.write_all(&self.done(done))?;
+        stream.write_all(&answer)?;
         loop {
             let (kind, number) = frame::read(&mut frames, &mut data)?;
             let mut state = locked(&self.state);
@@ -191,8 +192,8 @@ impl Replica {
         Kind::Done.frame(count, &needs::free_bytes(&self.folder).to_le_bytes())
     }
 
-    /// Returns the number of the connection, and how many frames of its session are done.
-    fn greet(&self, id: u64, hello: &Hello) -> Result<(u64, u64), Error> {
+    /// Returns the number of the connection, and the frames that answer the greeting.
+    fn greet(&self, id: u64, hello: &Hello) -> Result<(u64, Vec<u8>), Error> {
         let mut state = locked(&self.state);
         if state.is_closed || hello.record.stamp.term < state.term {
             return Err(Error::Superseded);
@@ -218,7 +219,20 @@ impl Replica {
             }
         };
         state.connections += 1;
-        Ok((state.connections, done))
+        let mut answer = Vec::new();
+        if let Some(session) = state
+            .session
+            .as_ref()
+            .filter(|_| hello.knows_tags && !hello.resumes)
+        {
+            let tags = session.image.tags();
+            answer.extend(
+                (0..tags.pages().end.max(1))
+                    .flat_map(|page| Kind::Tags.frame(page as u64, &tags.page(page))),
+            );
+        }
+        answer.extend(self.done(done));
+        Ok((state.connections, answer))
     }
 
     fn prepare(
@@ -260,6 +274,15 @@ impl Replica {
             (Kind::Grow, _) => image.reserve(number)?,
             (Kind::Header, None) => stage::finish(image, image.size(), data)?,
             (Kind::Digests, _) => return Ok(kind.frame(number, &image.digests(number)?)),
+            (Kind::Tags, None) if number < tags::PAGES_MAX => {
+                image.flush()?;
+                image.tags().adopt(crate::index(number), data)?;
+            }
+            (Kind::Read, None) => {
+                let mut piece = vec![0; image::PIECE_BYTES];
+                image.read(number, &mut piece)?;
+                return Ok(kind.frame(number, &piece));
+            }
             // Without a header, there is nothing to keep usable.
             (Kind::Stage, None) => {
                 session.stage = self

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use shoal_api_types::{
     apps::PARKED_ENDING,
-    jobs::{DataJob, FoundSnapshot, Job, Purpose},
+    jobs::{DataJob, FoundSnapshot, Job, Purpose, Reverted},
 };
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -79,7 +79,9 @@ async fn run(storage: &Storage, job: AppJob) -> JobResult {
         }
         AppJob::Fetch(mut part) => {
             find_copies(storage, &mut part).await?;
-            fetch(storage, &part).await?;
+            if revert(storage, &part, None).await != Some(Reverted::Fetched) {
+                fetch(storage, &part).await?;
+            }
             Ok(JobOutput::Fetched(part.into()))
         }
         AppJob::Place(part) => place(storage, part).await,
@@ -137,6 +139,25 @@ async fn find_copies(storage: &Storage, part: &mut Part) -> Result<(), CopyFailu
     }
 }
 
+/// `None`: it has failed with each keeper. A whole restore then tells why, or works.
+async fn revert(storage: &Storage, part: &Part, slot: Option<String>) -> Option<Reverted> {
+    for (keeper, snapshot) in part.copies.clone() {
+        let job = DataJob::Revert {
+            keeper,
+            snapshot,
+            volumes: part.volumes.clone(),
+            slot: slot.clone(),
+        };
+        match storage.run_data_job(node_of(part).ok()?, job).await {
+            Ok(answer) => return serde_json::from_value(answer).ok(),
+            Err(failure) => {
+                tracing::info!(error = %failure.reason, "can't restore only the differences of a snapshot")
+            }
+        }
+    }
+    None
+}
+
 /// Tries one keeper after the other. Returns the id of the snapshot.
 async fn fetch(storage: &Storage, part: &Part) -> Result<String, CopyFailure> {
     let mut copies = Vec::from_iter(part.copies.clone());
@@ -177,7 +198,10 @@ async fn place(storage: &Storage, part: Part) -> JobResult {
         .await?;
     let id = match part.ids.iter().find(|id| fetched == **id) {
         Some(id) => id.clone(),
-        None => fetch(storage, &part).await?,
+        None => match revert(storage, &part, Some(part.slot())).await {
+            Some(Reverted::Placed(aside)) => return Ok(JobOutput::Placed(aside)),
+            _ => fetch(storage, &part).await?,
+        },
     };
     let aside = storage
         .run_on(

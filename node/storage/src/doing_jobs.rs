@@ -5,16 +5,19 @@ use shoal_api_types::jobs::{DataJob, Job};
 use shoal_scheduler::{view::NodeStatus, volume::CopyFailure};
 
 use super::{
-    Shared, backups, disks, files, pinning, returning, snapshots,
-    snapshots::{keeping, repairing, restic::Restic, restoring},
+    Shared, backups,
+    copies::{self, kept, restoring},
+    disks, files, pinning, returning, snapshots,
+    snapshots::restic::Restic,
 };
 
 pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure> {
     Ok(match job {
         Job::ListSnapshots { service } => {
-            json!(keeping::list(shared, service.as_deref()).await)
+            crate::other_disk::check(shared)?;
+            json!(kept::list(shared, service.as_deref()).await)
         }
-        Job::RemoveSnapshot { snapshot } => json!(keeping::remove(shared, &snapshot).await?),
+        Job::RemoveSnapshot { snapshot } => json!(kept::remove(shared, &snapshot).await?),
         Job::Passwords => json!(snapshots::passwords(shared)?),
         Job::FetchCopy {
             keeper,
@@ -24,13 +27,13 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
             let keeper = keeper
                 .parse()
                 .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
-            json!(snapshots::fetch_copy(shared, keeper, &snapshot, &volumes).await?)
+            json!(copies::fetch_copy(shared, keeper, &snapshot, &volumes).await?)
         }
         Job::FetchBackup {
             repository,
             snapshot,
             volumes,
-        } => json!(restoring::fetch(shared, &repository, &snapshot, &volumes).await?),
+        } => json!(restoring::fetch(shared, &repository, (&snapshot, &snapshot), &volumes).await?),
         Job::Place { slot, id, volumes } => {
             let replaced = restoring::place(shared, &slot, (&id, None), &volumes).await?;
             // While a machine is down, the user has no choice.
@@ -63,7 +66,8 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
         }
         Job::LastBackup => json!(shared.report.borrow().scheduled),
         Job::VerifyCopies { service } => {
-            json!(repairing::verify_all(shared, service.as_deref()).await)
+            crate::other_disk::check(shared)?;
+            json!(kept::verify_all(shared, service.as_deref()).await)
         }
         Job::VerifyBackup {
             repository,
@@ -163,6 +167,21 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
         }
         DataJob::Accept { volume } => json!(shared.accept(&volume).await?),
         DataJob::Fetched { volumes } => json!(restoring::fetched(shared, &volumes).await?),
+        DataJob::Revert {
+            keeper,
+            snapshot,
+            volumes,
+            slot,
+        } => {
+            let keeper = keeper
+                .parse()
+                .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
+            json!(
+                copies::reverting::revert(shared, (keeper, &snapshot), &volumes, slot.as_deref())
+                    .await?
+            )
+        }
+        DataJob::DiskUse => json!(disk_use(shared).await),
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)
@@ -174,6 +193,20 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Shared) -> Result<Value,
             )));
         }
     })
+}
+
+async fn disk_use(shared: &Shared) -> shoal_api_types::jobs::DiskUse {
+    let mut used = shoal_api_types::jobs::DiskUse::default();
+    used.standbys = crate::standbys::upkeep::bytes(shared).await;
+    for (sum, folder) in [
+        (&mut used.snapshots, shared.copies_folder()),
+        (&mut used.replicas, shared.mirrored_folder()),
+    ] {
+        *sum = files::usage(&folder, std::time::Duration::MAX)
+            .await
+            .map_or(0, |usage| usage.bytes);
+    }
+    used
 }
 
 /// Copies are in the agent's folder, and restored data is in the engine's.

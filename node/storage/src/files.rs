@@ -25,8 +25,6 @@ use nix::{
 use shoal_host::wall_time;
 use shoal_runtime::docker::SINGLE_FILE;
 
-use crate::digest::Digest;
-
 /// This much space must stay free after a copy, in bytes. The agent and the engine need it.
 pub(super) const SPARE_BYTES: u64 = 64 << 20;
 /// Times of files may be this much earlier than the clock, because file systems round them.
@@ -255,10 +253,6 @@ pub(super) struct Checkpoint {
     folders: HashSet<u64>,
     /// The device and the inode of the folder itself. A restore replaces it.
     top: (u64, u64),
-    /// The folders, links and special files that may have changed since the earlier checkpoint, in the form of the list
-    /// of files. The name of a folder ends with a slash.
-    pub(super) other_changes: Vec<u8>,
-    pub(super) digest: Digest,
 }
 
 impl Checkpoint {
@@ -283,18 +277,10 @@ impl Checkpoint {
             .filter(|earlier| earlier.top == top);
         let since = earlier.map_or(0, |earlier| earlier.wall.saturating_sub(ROUNDING).as_secs());
         let mut changed = earlier.map(|_| Vec::new());
-        let (mut other_changes, mut digest) = (Vec::new(), Digest::new());
-        if changed_at(&root) >= since {
-            other_changes.extend(b"./\0");
-        }
+
         walk(folder, |path, metadata, is_in_new_folder| {
             let is_recent = changed_at(metadata) >= since;
-            digest.add(path, metadata);
-            changed.take_if(|_| other_changes.len() > CHANGED_BYTES_MAX);
-            if changed.is_some() && !metadata.is_file() && (is_recent || is_in_new_folder) {
-                let end: &[u8] = if metadata.is_dir() { b"/\0" } else { b"\0" };
-                other_changes.extend([b"./", path.as_os_str().as_bytes(), end].concat());
-            }
+
             if metadata.is_dir() {
                 // A new entry changes a folder's ctime and mtime. Renaming the folder changes only its ctime.
                 let was_renamed = (metadata.ctime(), metadata.ctime_nsec())
@@ -322,8 +308,6 @@ impl Checkpoint {
                 at,
                 folders,
                 top,
-                other_changes,
-                digest,
             },
             changed,
         ))

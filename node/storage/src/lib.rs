@@ -1,7 +1,8 @@
 //! The data in volumes: moves it to other nodes, keeps copies and backups of it, and shares it between machines.
 //! This crate also has the data directory (`store`), secrets (`vault`) and the exchange of images (`images`).
 //!
-//! rsync moves volumes, restic makes snapshots (`snapshots/`, `backups/`), and sshfs shares volumes (`sharing.rs`). The
+//! Copies (`copies/`) are standbys (`standbys/`). rsync moves volumes that have none on their target,
+//! restic makes snapshots (`snapshots/`, `backups/`), and sshfs shares volumes (`sharing.rs`). The
 //! agents only carry their bytes, over the cluster's own connections. This crate decides nothing: the peer says what to
 //! copy, and when the tasks stop (`scheduler/src/peer/running/moves.rs`, `copying/`).
 //!
@@ -10,10 +11,11 @@
 
 mod app_jobs;
 mod backups;
+mod budget;
 pub mod calls;
 mod care;
 mod carrier;
-mod digest;
+mod copies;
 mod disks;
 mod doing_jobs;
 mod drained;
@@ -23,6 +25,7 @@ mod files;
 pub mod images;
 mod locating;
 mod mirrored;
+mod other_disk;
 mod pinning;
 mod receiving;
 mod repository;
@@ -35,6 +38,7 @@ mod sending;
 mod serving;
 mod sharing;
 mod snapshots;
+mod standbys;
 mod stop_order;
 pub mod store;
 mod survey;
@@ -53,6 +57,7 @@ use std::{
 
 pub use app_jobs::AppJobs;
 pub use edits::EditedFiles;
+pub use other_disk::keep_copies_in;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
     jobs::DataJob,
@@ -79,8 +84,6 @@ use zeroize::Zeroizing;
 use self::{sending::Copied, serving::Turns, wire::Request};
 use crate::{calls::Calls, images::ImageServer, vault::Vault};
 
-/// The maximum number of slots that are copied at a time. restic needs much memory.
-const PARALLEL_SNAPSHOTS_MAX: usize = 2;
 /// The maximum number of findings that wait for the peer.
 const FINDINGS_MAX: usize = 64;
 const SCRATCH: &str = "snapshot-scratch";
@@ -142,7 +145,8 @@ struct Shared {
     /// What the last copy has left on the other node, for the copy that follows it.
     copied: Mutex<Option<Copied>>,
     served: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
-    snapshots: Semaphore,
+    budget: budget::Budget,
+    standbys: standbys::Standbys,
     /// For each slot and keeper: the id of the last snapshot, and the files that it has.
     stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
     /// For each repository on this node: how many snapshots were left when it was last tidied.
@@ -152,9 +156,8 @@ struct Shared {
     /// The containers in which the command before a snapshot runs.
     commanded: Arc<Mutex<BTreeSet<String>>>,
     /// The slots whose last snapshot needed too long a pause.
-    long_pauses: Mutex<BTreeMap<String, snapshots::taking::LongPause>>,
-    /// The shadows, by the names of the volumes in a snapshot.
-    shadows: Mutex<BTreeMap<Vec<String>, snapshots::shadowing::Shadows>>,
+    long_pauses: Mutex<BTreeMap<String, copies::taking::LongPause>>,
+
     /// The images of mirrored volumes, by their names.
     mirrored: Mutex<BTreeMap<String, Arc<mirrored::Mirror>>>,
     creating_key: tokio::sync::Mutex<()>,
@@ -164,7 +167,7 @@ struct Shared {
     /// The other end, until the agent takes it.
     unread_findings: Mutex<Option<mpsc::Receiver<Finding>>>,
     /// The users who wait for the next copy of a slot.
-    requests: Mutex<BTreeMap<String, snapshots::taking::Waiting>>,
+    requests: Mutex<BTreeMap<String, copies::taking::Waiting>>,
     meetings: snapshots::meeting::Meetings,
     /// The folder in which the engine keeps its volumes.
     volumes_folder: Mutex<Option<PathBuf>>,
@@ -207,12 +210,13 @@ impl Storage {
             images: settings.images,
             data: Default::default(),
             report: Default::default(),
-            shadows: Mutex::default(),
+
             stop: stop.clone(),
             copies: Mutex::default(),
             copied: Mutex::default(),
             served: Mutex::default(),
-            snapshots: Semaphore::new(PARALLEL_SNAPSHOTS_MAX),
+            budget: Default::default(),
+            standbys: Default::default(),
             stored: Mutex::default(),
             lasting: Mutex::default(),
             reserved: Mutex::default(),
@@ -316,9 +320,7 @@ impl Storage {
             locked(&shared.copies)
                 .extend(tickets.iter().map(|ticket| (*ticket, cancelled.clone())));
             let work = async move {
-                for (ticket, result) in tickets
-                    .into_iter()
-                    .zip(snapshots::work(&shared, &jobs).await)
+                for (ticket, result) in tickets.into_iter().zip(copies::work(&shared, &jobs).await)
                 {
                     locked(&shared.copies).remove(&ticket);
                     // This fails if the agent is stopping.
@@ -429,9 +431,9 @@ impl Shared {
         self.data_dir.join("paused")
     }
 
-    /// The folder with a shadow for each volume that has one. Released versions have given it its name.
+    /// The folder with a shadow for each volume that has one.
     fn shadows_folder(&self) -> PathBuf {
-        self.data_dir.join("mirrors")
+        self.data_dir.join("shadows")
     }
 
     /// The folder with the replicas of mirrored volumes.

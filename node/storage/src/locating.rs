@@ -41,11 +41,17 @@ impl Shared {
         let folder = found
             .as_ref()
             .filter(|one| one.data.ends_with(Path::new(name).join(DATA)));
-        if let Some(folder) = folder.and_then(|one| one.data.ancestors().nth(2))
-            && locked(&self.volumes_folder)
-                .replace(folder.to_owned())
-                .as_deref()
-                != Some(folder)
+        if let Some(folder) = folder.and_then(|one| one.data.ancestors().nth(2)) {
+            self.note_folder(folder);
+        }
+        Ok(found)
+    }
+
+    fn note_folder(&self, folder: &Path) {
+        if locked(&self.volumes_folder)
+            .replace(folder.to_owned())
+            .as_deref()
+            != Some(folder)
         {
             // If this fails, only this run of the agent knows the folder.
             let _ = fs::write(
@@ -53,7 +59,6 @@ impl Shared {
                 folder.as_os_str().as_encoded_bytes(),
             );
         }
-        Ok(found)
     }
 
     /// Where a volume is, if it exists. This neither asks the engine nor touches the disk.
@@ -137,7 +142,11 @@ impl Shared {
         let known = locked(&self.volumes_folder).clone();
         match known {
             Some(folder) => folder.parent().map(Path::to_owned),
-            None => Some(self.engine.info().await?.docker_root_dir?.into()),
+            None => {
+                let folder = PathBuf::from(self.engine.info().await?.docker_root_dir?);
+                self.note_folder(&folder.join("volumes"));
+                Some(folder)
+            }
         }
     }
 }

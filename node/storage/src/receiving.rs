@@ -159,9 +159,8 @@ impl Receiver<'_> {
             let is_sender = mark
                 .sent_by
                 .is_none_or(|sender| sender == self.from.to_string());
-            // A user's restore doesn't know the age of the data.
-            let is_restored =
-                mark.is_saved && mark.first_used_at == 0 && mark.service == offered.volume.service;
+            // A user's restore changes the age of the data, and a snapshot has these files.
+            let is_restored = mark.is_saved && mark.service == offered.volume.service;
             is_sender && (is_restored || mark.first_used_at == offered.volume.first_used_at)
         });
         match is_copy
@@ -216,12 +215,7 @@ impl Receiver<'_> {
                 .create_volume(name, offered.labels.clone())
                 .await;
             let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
-            let mark = CopyMark {
-                service: offered.volume.service.clone(),
-                first_used_at: offered.volume.first_used_at,
-                sent_by: Some(self.from.to_string()),
-                is_saved: false,
-            };
+            let mark = self.mark(offered);
             let placed = files::blocking(move || {
                 real.prepare_arrival(&partial.data)?;
                 mark.put(&real.data)?;
@@ -230,6 +224,46 @@ impl Receiver<'_> {
             });
             placed.await.map_err(failure)?;
             crate::returning::note_arrival(shared, name, true).await;
+        }
+        Ok(())
+    }
+
+    fn mark(&self, offered: &Offered) -> CopyMark {
+        CopyMark {
+            service: offered.volume.service.clone(),
+            first_used_at: offered.volume.first_used_at,
+            sent_by: Some(self.from.to_string()),
+            is_saved: false,
+        }
+    }
+
+    /// Checks that this node can take the volumes, and fetches the images. With the name of a round, that becomes their data.
+    pub(super) async fn promote(
+        &self,
+        copy: Option<&str>,
+        volumes: &[Offered],
+        services: &[ServiceId],
+    ) -> Result<(), CopyFailure> {
+        for offered in volumes {
+            self.check_replaceable(offered).await?;
+        }
+        let Some(copy) = copy else {
+            return self.get_ready(&[], services).await.map(drop);
+        };
+        let mut promotion = crate::standbys::promoting::Promotion::begin(self.shared, copy).await?;
+        if promotion.round.home != self.from.to_string() {
+            return Err(CopyFailure::interruption(
+                "the standby has got a round of another machine".to_owned(),
+            ));
+        }
+        for offered in volumes {
+            promotion
+                .place(
+                    &offered.volume.name,
+                    offered.labels.clone(),
+                    self.mark(offered),
+                )
+                .await?;
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use shoal_scheduler::volume::CopyFailure;
 
-/// The ending of the name of a repository with data that a restore has replaced.
+/// The ending of the name of a repository in which earlier versions have kept data that a restore has replaced.
 pub(super) const ASIDE: &str = ".aside";
 /// The length of the ids of snapshots and keys that users see.
 pub(super) const ID_LENGTH: usize = 8;

@@ -5,25 +5,22 @@ use std::time::Duration;
 use shoal_api_types::jobs::{MadeSnapshot, Purpose};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
-    recovery::{Finding, Step},
+    recovery::Step,
     view::NodeStatus,
-    volume::{CopyFailure, SnapshotResult, short_id},
+    volume::{CopyFailure, short_id},
 };
-use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
     Shared,
     backups::volumes,
     care::Care,
-    locked,
-    snapshots::{keeping, pausing::ReservedVolumes, taking::Waiting},
+    copies::taking::next_copies,
+    snapshots::{keeping, pausing::ReservedVolumes},
     wire::{self, Request, Wanted},
 };
 
 /// How long a request waits while an earlier copy or a backup reads the volumes.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
-/// How long the peer may take to begin a round, if no other one is under way.
-const BEGIN_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Volumes that go into one snapshot.
 struct Part {
@@ -151,7 +148,7 @@ pub(crate) async fn create(
 
 pub(crate) async fn create_here(
     shared: &Shared,
-    mut wanted: Wanted,
+    wanted: Wanted,
 ) -> Result<MadeSnapshot, CopyFailure> {
     let slot = wanted.slot.clone();
     let (service, _) = slot.rsplit_once('.').unwrap_or_default();
@@ -165,10 +162,12 @@ pub(crate) async fn create_here(
         CopyFailure::interruption(format!("the data of {slot} has just moved: try again"))
     })?;
     let slot = part.slot.clone();
-    wanted.slot.clone_from(&slot);
+
     if part.state.is_some()
-        && let Some(results) = next_copies(shared, &wanted).await
+        && let Some(results) =
+            next_copies(shared, &slot, Some(wanted.purpose), wanted.seat.clone()).await
     {
+        let results = Vec::from_iter(results.into_iter().map(|(_, result)| result));
         let ids = Vec::from_iter(
             results
                 .iter()
@@ -204,28 +203,4 @@ pub(crate) async fn create_here(
         ids,
         is_at_home: true,
     })
-}
-
-/// Asks the peer for a round of copies. `None`: it makes none, for example because no keeper is up.
-async fn next_copies(shared: &Shared, wanted: &Wanted) -> Option<Vec<SnapshotResult>> {
-    let (reply, mut results) = oneshot::channel();
-    locked(&shared.requests).insert(
-        wanted.slot.clone(),
-        Waiting {
-            purpose: wanted.purpose,
-            seat: wanted.seat.clone(),
-            reply,
-        },
-    );
-    shared.tell(Finding::CopyWanted(wanted.slot.clone())).await;
-    loop {
-        let was_idle = locked(&shared.copies).is_empty();
-        match timeout(BEGIN_TIME_MAX, &mut results).await {
-            Ok(results) => return results.ok(),
-            Err(_) if was_idle && locked(&shared.requests).remove(&wanted.slot).is_some() => {
-                return None;
-            }
-            Err(_) => {}
-        }
-    }
 }

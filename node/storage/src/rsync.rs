@@ -282,6 +282,29 @@ pub(super) async fn copy_locally(from: &Path, to: &Path) {
     }
 }
 
+/// Puts files over those of another folder on this machine, and writes only the blocks that differ.
+pub(super) async fn overwrite(from: &Path, to: &Path) -> io::Result<()> {
+    let mut command = Command::new("rsync");
+    command
+        .args(EXACT)
+        .args(["--ignore-times", "--inplace", "--no-whole-file", "--force"])
+        .args([from.join(""), to.join("")]);
+    let mut rsync = Process::start(command.stderr(Stdio::piped()), "this node")
+        .map_err(|failure| io::Error::other(failure.reason))?;
+    let errors = first_errors(rsync.0.stderr.take()).await;
+    rsync
+        .0
+        .wait()
+        .await?
+        .success()
+        .then_some(())
+        .ok_or_else(|| {
+            io::Error::other(harmless(
+                errors.lines().next().unwrap_or("rsync has failed"),
+            ))
+        })
+}
+
 /// Adds the progress that rsync prints to a counter. Each report begins with a carriage return and the bytes so far.
 async fn count(output: Option<impl AsyncRead + Unpin>, counter: &AtomicU64) {
     let Some(output) = output else { return };

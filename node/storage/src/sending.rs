@@ -1,5 +1,6 @@
 //! Sends volumes to another node, in passes. Each pass sends what has changed since the one before.
 //!
+//! If that node has a standby, these are its rounds. Otherwise, rsync makes them.
 //! While the tasks run, the first pass sends what the other node lacks. The second one verifies the whole copy by
 //! checksums. Further ones follow until a pass is short. After the tasks have stopped, a last pass makes the copy exact.
 
@@ -23,6 +24,7 @@ use super::{
     files::{self, Checkpoint},
     locked,
     rsync::{Compare, Run, RunFailure},
+    standbys::rounds::{self, Moved},
     wire::{self, Call, Offered, Request},
 };
 
@@ -70,6 +72,15 @@ pub(super) async fn copy(
     }
     sender.check_writers().await?;
     let earlier = locked(&shared.copied).take();
+    let has_used_rsync = copy.is_last
+        && earlier
+            .as_ref()
+            .is_some_and(|earlier| earlier.to == copy.to);
+    if let Some(name) = rounds::standby_for(shared, copy).filter(|_| !has_used_rsync)
+        && sender.use_standby(&name, tell_progress).await?
+    {
+        return Ok(());
+    }
     if copy.is_last {
         let earlier =
             earlier.filter(|earlier| (earlier.to, &earlier.volumes) == (copy.to, &copy.volumes));
@@ -113,6 +124,28 @@ impl Sender<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Makes a round for the other node's standby, which the last one turns into the volumes. Returns false if it lacks room.
+    async fn use_standby(
+        &self,
+        name: &str,
+        tell_progress: &(impl Fn(u64, u64) + Sync),
+    ) -> Result<bool, CopyFailure> {
+        let copy = match rounds::for_move(self.shared, name, self.copy, tell_progress).await? {
+            Moved::NoRoom => return Ok(false),
+            Moved::Mostly => None,
+            Moved::Wholly(id) => Some(format!("{name}/{id}")),
+        };
+        self.check_writers().await?;
+        let request = Request::Promote {
+            copy,
+            volumes: self.offered(),
+            services: self.copy.services.clone(),
+        };
+        wire::ask(self.shared, self.copy.to, &request)
+            .await
+            .map(|()| true)
     }
 
     /// The volumes, without their sizes.

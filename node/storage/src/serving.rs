@@ -18,6 +18,7 @@ use super::{
     receiving::Receiver,
     sharing,
     snapshots::{self, keeping, repairing},
+    standbys::{self, history, promoting},
     survey,
     wire::{self, Request},
 };
@@ -113,11 +114,17 @@ async fn serve(
     mut send: SendStream,
     mut recv: RecvStream,
 ) {
+    if let Ok(Request::Round(offer)) = request {
+        return standbys::serving::serve(shared, from, offer, send, recv).await;
+    }
     let (receiver, gone, send) = (Receiver { shared, from }, send.stopped(), &mut send);
     // Never cancel `Place`, which cleans up after its answer, or `Tidy`, which would leave a lock of restic.
     let may_be_given_up = !matches!(
         request,
-        Ok(Request::Place { .. } | Request::Tidy { .. } | Request::Repaired { .. })
+        Ok(Request::Place { .. }
+            | Request::Promote { copy: Some(_), .. }
+            | Request::Tidy { .. }
+            | Request::Repaired { .. })
     );
     let work = async {
         match request {
@@ -240,7 +247,47 @@ async fn serve(
                 wire::answer(send, &shared.meetings.attend(&seat, stage).await).await
             }
             Ok(Request::Origin { slot }) => {
-                wire::answer(send, &Ok(snapshots::origin::noted(shared, &slot))).await
+                wire::answer(send, &Ok(standbys::origin::noted(shared, &slot))).await
+            }
+            Ok(Request::Round(_)) => {}
+            Ok(Request::MakeRound { slot }) => {
+                wire::answer(
+                    send,
+                    &Ok(crate::copies::taking::next_copies(shared, &slot, None, None).await),
+                )
+                .await
+            }
+            Ok(Request::PassOn { copy }) => {
+                wire::answer(send, &promoting::pass_on(shared, from, &copy).await).await
+            }
+            Ok(Request::Archive { copy, purpose }) => {
+                wire::answer(
+                    send,
+                    &history::as_snapshot(shared, shared.me(), &copy, purpose).await,
+                )
+                .await
+            }
+            Ok(Request::BackUpStandby {
+                copy,
+                repository,
+                parts,
+            }) => {
+                wire::answer(
+                    send,
+                    &history::back_up(shared, &copy, &repository, &parts).await,
+                )
+                .await
+            }
+            Ok(Request::Promote {
+                copy,
+                volumes,
+                services,
+            }) => {
+                wire::answer(
+                    send,
+                    &receiver.promote(copy.as_deref(), &volumes, &services).await,
+                )
+                .await
             }
             Ok(Request::Discard) => {
                 // After an error, the answer fails, too.

@@ -16,11 +16,13 @@ use shoal_scheduler::{
 use tokio::time::sleep;
 
 use super::{
-    Shared, files, locked, repository,
+    Shared,
+    copies::shadow,
+    files, repository,
     reservation::Reservation,
     snapshots::{
         checking::{self, Extent},
-        keeping, repairing, shadow,
+        keeping, repairing,
     },
 };
 
@@ -42,11 +44,15 @@ pub(super) async fn run(shared: &Shared) {
         }
     };
     let shadows = async {
+        // Earlier versions have kept their shadows here. Mostly, there are none.
+        let earlier = shared.data_dir.join("mirrors");
+        let _ = files::blocking(move || fs::remove_dir_all(earlier)).await;
         loop {
             sleep(FIRST_CHECK_AFTER).await;
             delete_shadows(shared).await;
+            crate::standbys::upkeep::remove_unused(shared).await;
             crate::backups::staging::remove_unused(shared).await;
-            crate::snapshots::restoring::remove_abandoned(shared).await;
+            crate::copies::restoring::remove_abandoned(shared).await;
         }
     };
     let images = async {
@@ -86,6 +92,7 @@ async fn check_copies(shared: &Shared) {
             .retain(|name| data.repositories.values().any(|known| known == name));
     });
     for name in names.iter().filter(|name| needed.contains(name)) {
+        let _turn = shared.budget.background.lock().await;
         let is_due = shared
             .report
             .borrow()
@@ -94,7 +101,7 @@ async fn check_copies(shared: &Shared) {
             .is_none_or(|check| !check.is_damaged && checking::is_due(check));
         if is_due && let Err(failure) = repairing::verify(shared, name, Extent::NextPart(256)).await
         {
-            tracing::warn!(repository = %name, error = %failure.reason, "the check of a copy has failed");
+            tracing::warn!(repository = %name, error = %failure.failure.reason, "the check of a copy has failed");
         }
     }
 }
@@ -124,7 +131,6 @@ async fn delete_shadows(shared: &Shared) {
             && let Ok(_alone) =
                 Reservation::of(shared, std::slice::from_ref(&name), Duration::ZERO).await
         {
-            locked(&shared.shadows).retain(|names, _| !names.contains(&name));
             let folder = shared.shadows_folder().join(&name);
             if let Err(error) = files::blocking(move || fs::remove_dir_all(folder)).await {
                 tracing::warn!(volume = %name, %error, "can't delete the shadow of a volume");

@@ -61,6 +61,26 @@ pub(crate) struct Wanted {
     pub(crate) seat: Option<Seat>,
 }
 
+/// Begins a round for a standby.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct RoundOffer {
+    pub(crate) name: String,
+    /// The room that the volumes take.
+    pub(crate) bytes: u64,
+    /// See [`shoal_standby::Round::data`].
+    pub(crate) data: u64,
+    /// The number of another home's round from which the sender's data descends, or 0.
+    pub(crate) continues: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Welcome {
+    /// With the standby's newest round.
+    Ready(Option<shoal_standby::Round>),
+    NoRoom,
+}
+
 /// It has no `Debug`, because some requests have passwords.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all_fields = "PascalCase")]
@@ -140,6 +160,29 @@ pub(super) enum Request {
     Mirror { image: String },
     /// Check that there could be a replica of so many bytes. The answer is empty.
     FitsMirror { size: u64 },
+    /// Answer: a [`Welcome`]. The messages of a round follow.
+    Round(RoundOffer),
+    /// Make copies of this slot now. Answer: each keeper with its result, or nothing if there is no round.
+    MakeRound { slot: String },
+    /// If this copy is a standby, send it to the one of the asking node. Answer: whether it is.
+    PassOn { copy: String },
+    /// Answer: the id of a snapshot with the files of this copy.
+    Archive {
+        copy: String,
+        purpose: Option<shoal_api_types::jobs::Purpose>,
+    },
+    /// Store parts of a standby for a backup, each with its volumes and its tag. Answer: the ids of the snapshots.
+    BackUpStandby {
+        copy: String,
+        repository: Repository,
+        parts: Vec<(Vec<String>, String)>,
+    },
+    /// Like `Offer` for a move that uses a standby, and with the name of its last round like `Place`. The answer is empty.
+    Promote {
+        copy: Option<String>,
+        volumes: Vec<Offered>,
+        services: Vec<ServiceId>,
+    },
 }
 
 pub(super) fn is_about_volumes(header: &StreamHeader) -> bool {
@@ -158,11 +201,15 @@ impl Request {
             Self::DataJob(job) => matches!(
                 job,
                 DataJob::CreateFleetBackup { .. }
+                    | DataJob::Revert { .. }
                     | DataJob::ListZones { .. }
                     | DataJob::LastBeforeRemoval { .. }
                     | DataJob::StageBackup { .. }
             ),
-            Self::OpenSecret { .. } | Self::BackUp { .. } | Self::BackUpImage { .. } => true,
+            Self::OpenSecret { .. }
+            | Self::BackUp { .. }
+            | Self::BackUpImage { .. }
+            | Self::BackUpStandby { .. } => true,
             _ => false,
         }
     }

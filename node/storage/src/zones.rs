@@ -55,10 +55,23 @@ pub(crate) fn allows(view: &ClusterView, from: NodeId, request: &Request) -> boo
                 ..
             }
             | Request::Kept { repository }
+            | Request::Round(crate::wire::RoundOffer {
+                name: repository, ..
+            })
+            | Request::PassOn { copy: repository }
+            | Request::Archive {
+                copy: repository, ..
+            }
             | Request::Tidy { repository, .. }
             | Request::Damaged { repository }
             | Request::Repaired { repository, .. } => is_of_zone(repository),
-            Request::Offer { volumes, services } => {
+            Request::Promote {
+                copy: Some(copy), ..
+            } if !is_of_zone(copy) => false,
+            Request::Offer { volumes, services }
+            | Request::Promote {
+                volumes, services, ..
+            } => {
                 !volumes.is_empty()
                     && volumes.iter().all(|one| is_senders(&one.volume.name))
                     && services.iter().all(is_per_zone)

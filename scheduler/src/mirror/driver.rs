@@ -21,6 +21,8 @@ pub struct ImageStatus {
     pub header: Record,
     /// If this node is the primary: the latest record that all replicas in it have on their disks.
     pub proposal: Option<Record>,
+    /// Whether the voters must not get the proposal yet: see [`Claim::keeping`].
+    pub is_opening: bool,
     /// Whether a primary sends writes to this replica.
     pub is_fed: bool,
     /// The volumes that tasks would find in the image now.

@@ -145,7 +145,7 @@ pub struct Claim {
     pub header: Stamp,
     /// Whether a new, empty image takes the place of the replica.
     pub starts_empty: bool,
-    /// The first record of the term. It lists only the primary, because the replicas may differ in unflushed writes.
+    /// The first record of the term. It lists only the primary, except after [`Self::keeping`].
     pub first: Record,
 }
 
@@ -161,6 +161,19 @@ impl Claim {
             starts_empty: false,
             first: first_record(me, term, header, fork),
         })
+    }
+
+    /// Lets the wanted replicas that the header lists stay current. They may differ in unflushed writes. So the primary must
+    /// make each equal in one step, with its latest record as the header, or drop it. Until then, the term is *opening*: the
+    /// primary neither writes nor gives the voters a record, so a replica that it has not reached can still take over.
+    #[must_use]
+    pub fn keeping(mut self, header: &Record, wanted: &BTreeSet<NodeId>) -> Self {
+        if !self.starts_empty && self.first.forks == header.forks {
+            self.first
+                .current
+                .extend(header.current.intersection(wanted));
+        }
+        self
     }
 
     /// Starts with an empty image, whatever the replicas have.

@@ -103,7 +103,8 @@ impl DataOverview {
         let failing = failing.map(|one| format!("{}: {}", one.name, one.words));
         let slowed = self.copied.iter().filter_map(|one| {
             let every = crate::spec::quantity::duration_text(one.slowed_to?.as_nanos().try_into().ok()?);
-            Some(format!("{} is copied only every {every}, because each copy pauses it for long. A restore may lose that much. To copy more often, give --copy-every, or raise the volume's pause_share", one.name))
+            let advice = if one.mirror.is_some() { "" } else { " With --mirror, a failover loses nothing." };
+            Some(format!("{} is copied only every {every}, because its changing files are too large or too many for a short pause. A restore may lose that much.{advice} To copy more often, give --copy-every, or raise the volume's pause_share", one.name))
         });
         let writers = self.other_writers.iter().map(|(_, words)| words.clone());
         let mirrors = self.copied.iter().filter_map(|one| {

@@ -126,9 +126,10 @@ impl Mount {
             format!("copies must be a number from 0 to {COPIES_MAX}, not {text:?}")
         })?;
         let before = self.setting("before").map(str::to_owned);
+        // An automatic restore starts the app on its own files, and not on the dump.
         let pause_max = match before {
-            Some(_) => Duration::ZERO,
-            None => PAUSE_MAX,
+            Some(_) if self.setting("restore_after") == Some("never") => Duration::ZERO,
+            _ => PAUSE_MAX,
         };
         let rate = self.setting("limit").unwrap_or("0");
         let rate_max = quantity::size(rate).and_then(|rate| u64::try_from(rate).ok());

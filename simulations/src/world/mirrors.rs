@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
-    mirror::{Claim, Duty, Record, Roster, Serving},
+    mirror::{Duty, Record, Roster, Serving},
     peer::Input,
     recovery::Finding,
     spec::ServiceSpec,
@@ -135,9 +135,11 @@ impl World {
         }
     }
 
-    fn promote(&mut self, index: usize, image: &str, claim: &Claim) -> Option<Primary> {
+    fn promote(&mut self, index: usize, image: &str, serving: &Serving) -> Option<Primary> {
+        let claim = serving.claim.clone()?;
         let header =
             Some(self.header(index, image)).filter(|header| header.stamp == claim.header)?;
+        let claim = &claim.keeping(&header, &serving.replicas);
         if claim.starts_empty {
             self.discard(index, image, claim.first.abandons(&header));
         }
@@ -153,6 +155,7 @@ impl World {
             proposal: claim.first.clone(),
             heard_at: Default::default(),
             resyncs: Default::default(),
+            awaited: &claim.first.current - &[self.machines[index].id()].into(),
             flushed_at: self.now,
         })
     }
@@ -182,11 +185,13 @@ impl World {
 
     fn serve(&mut self, index: usize, image: &str, serving: &Serving) {
         let primary = self.helper(index, image).primary.take();
-        let Some(mut primary) =
-            primary.or_else(|| self.promote(index, image, serving.claim.as_ref()?))
-        else {
+        let Some(mut primary) = primary.or_else(|| self.promote(index, image, serving)) else {
             return;
         };
+        if self.open(index, image, &mut primary) {
+            self.helper(index, image).primary = Some(primary);
+            return;
+        }
         primary.roster.note_stored(serving.stored.stamp);
         for node in Vec::from_iter(primary.heard_at.keys().copied()) {
             if let Some(other) = self.follower(index, image, &node) {
@@ -241,6 +246,29 @@ impl World {
         }
     }
 
+    /// Makes one awaited replica equal, or drops those that are silent. Returns whether the opening goes on.
+    fn open(&mut self, index: usize, image: &str, primary: &mut Primary) -> bool {
+        for node in primary.awaited.clone() {
+            primary.resyncs.insert(node, self.now);
+            if self.resync(index, image, primary, node).is_some() {
+                primary.awaited.remove(&node);
+                return true;
+            }
+            primary.resyncs.remove(&node);
+        }
+        let patience = if primary.heard_at.is_empty() {
+            SILENCE_MAX
+        } else {
+            Duration::from_secs(1)
+        };
+        if self.now > primary.flushed_at + patience {
+            std::mem::take(&mut primary.awaited)
+                .into_iter()
+                .for_each(|node| primary.roster.remove(node));
+        }
+        !primary.awaited.is_empty()
+    }
+
     /// `None`: it has to begin anew.
     fn resync(
         &mut self,
@@ -254,7 +282,7 @@ impl World {
             primary.roster.latest().clone(),
         );
         let (header, session) = (self.header(other, image), self.helper(other, image).session);
-        if !primary.roster.is_binding()
+        if !(primary.roster.is_binding() || primary.awaited.contains(&node))
             || header.stamp > latest.stamp
             || session.is_some_and(|(term, _)| term > latest.stamp.term)
         {

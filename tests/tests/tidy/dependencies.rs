@@ -5,7 +5,7 @@ use super::{fail_if_any, tree};
 
 /// The folder of a crate, its name, and the crates of this workspace that it may depend on. Tests and benchmarks may
 /// use others.
-pub(super) const CRATES: [(&str, &str, &[&str]); 19] = [
+pub(super) const CRATES: [(&str, &str, &[&str]); 20] = [
     ("membership", "shoal-membership", &[]),
     ("scheduler", "shoal-scheduler", &["shoal-membership"]),
     ("net", "shoal-net", &["shoal-membership"]),
@@ -66,6 +66,7 @@ pub(super) const CRATES: [(&str, &str, &[&str]); 19] = [
         "shoal-mirror",
         &["shoal-membership", "shoal-scheduler"],
     ),
+    ("node/standby", "shoal-standby", &["shoal-membership"]),
     (
         "node/storage",
         "shoal-storage",
@@ -77,6 +78,7 @@ pub(super) const CRATES: [(&str, &str, &[&str]); 19] = [
             "shoal-net",
             "shoal-runtime",
             "shoal-scheduler",
+            "shoal-standby",
         ],
     ),
     (

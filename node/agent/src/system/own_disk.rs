@@ -67,3 +67,27 @@ pub(crate) async fn wait(data_dir: &Path, socket: &Path, systemd: &Systemd) {
         tokio::time::sleep(PACE).await;
     }
 }
+
+/// Follows the setting `SHOAL_STORAGE_DIR`. If that fails, the apps must run all the same.
+pub(crate) async fn move_copies(data_dir: &Path, systemd: &Systemd) {
+    let Some(storage) = std::env::var_os("SHOAL_STORAGE_DIR")
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
+    else {
+        return;
+    };
+    let (data_dir, folder) = (data_dir.to_owned(), storage.display().to_string());
+    let mut moving =
+        tokio::task::spawn_blocking(move || shoal_storage::keep_copies_in(&data_dir, &storage));
+    let moved = loop {
+        if let Ok(moved) = tokio::time::timeout(PACE, &mut moving).await {
+            break moved;
+        }
+        systemd.ready();
+        systemd.status(format!("moving standbys, history and replicas to {folder}"));
+        systemd.alive();
+    };
+    if let Err(error) = moved.map_err(io::Error::from).flatten() {
+        tracing::error!(%folder, %error, "can't use SHOAL_STORAGE_DIR: what has not moved stays where it is");
+    }
+}

@@ -399,7 +399,7 @@ fn print_outlooks(
         session.out.line(&match outlook {
             None => format!("\nIf {node} dies, these services wait for it: {names}"),
             Some((_, None)) => format!("\nIf {node} dies, these services wait for it, or until you restore a copy (see shoal snapshot ls): {names}"),
-            Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}, plus the time to unpack a copy: {names}", text(after)),
+            Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}: {names}", text(after)),
         })?;
         if let Some((every, _)) = outlook {
             session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", text(every)))?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use shoal_api_types::{
-    jobs::{Job, ListedSnapshot},
+    jobs::{Job, KeptCopy},
     objects::Volume,
 };
 use shoal_client::{error::CliError, query::Target};
@@ -58,7 +58,7 @@ pub(crate) async fn fetch(
 /// The restore of a snapshot, and the specs of the services that write to its volumes.
 async fn plan(
     session: &Session,
-    (keeper, ListedSnapshot { found, .. }): &(Machine, ListedSnapshot),
+    (keeper, KeptCopy { found, .. }): &(Machine, KeptCopy),
     node: Option<&str>,
 ) -> Result<(Restore, Vec<Value>), CliError> {
     let (name, slot) = found.slot.rsplit_once('.').unwrap_or_default();

@@ -158,7 +158,7 @@ fn copies_of(volume: &Volume, status: &VolumeStatus, now: jiff::Timestamp) -> St
             };
             format!("{} ({state})", copy.node.as_deref().unwrap_or_default())
         });
-    Some(copies.collect::<Vec<_>>().join(", "))
+    Some(Vec::from_iter(std::collections::BTreeSet::from_iter(copies)).join(", "))
         .filter(|all| !all.is_empty())
         .unwrap_or("-".to_owned())
 }

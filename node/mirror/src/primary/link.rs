@@ -18,7 +18,7 @@ use super::{
 use crate::{
     Place,
     frame::{self, Hello, Kind},
-    locked,
+    locked, tags,
 };
 
 /// The time until a replica that has refused gets a new session.
@@ -37,9 +37,13 @@ pub(super) fn run(primary: &Primary, node: NodeId, resync: fn(Link<'_>) -> Optio
     let (link, Ok(id)) = (Link { primary, node }, SysRng.try_next_u64()) else {
         return;
     };
-    locked(&primary.state)
-        .sessions
-        .insert(node, Session::new(id));
+    let mut state = locked(&primary.state);
+    // A resync changes a replica, so it must be stale for certain, or stay current.
+    if !state.roster.is_binding() && !state.awaited.contains(&node) {
+        return;
+    }
+    state.sessions.insert(node, Session::new(id));
+    drop(state);
     thread::scope(|scope| {
         scope.spawn(|| resync(link));
         while link.with(Session::disconnect).is_some() {
@@ -73,6 +77,33 @@ impl Link<'_> {
         })
     }
 
+    /// Sends a question. The result waits for its answer.
+    pub(super) fn ask(
+        self,
+        kind: Kind,
+        offset: u64,
+        limit: Duration,
+    ) -> impl FnOnce() -> Option<Vec<u8>> {
+        let send = move || {
+            self.with(|session| {
+                session.answer = None;
+                (session.id, session.push(kind.frame(offset, &[])))
+            })
+        };
+        let (mut sent, began) = (send(), std::time::Instant::now());
+        move || loop {
+            let (id, end) = sent.filter(|_| began.elapsed() < limit)?;
+            self.wait(|session| {
+                began.elapsed() >= limit || session.id != id || session.done >= end
+            })?;
+            match self.with(|session| (session.id == id).then(|| session.answer.take()))?? {
+                Some((of, at, data)) if (of, at) == (kind, offset) => return Some(data),
+                // An answer may be lost with its connection.
+                _ => sent = send(),
+            }
+        }
+    }
+
     fn wait_on<T>(self, signal: &Condvar, result: impl Fn(&Session) -> Option<T>) -> Option<T> {
         let mut state = locked(&self.primary.state);
         loop {
@@ -93,6 +124,7 @@ impl Link<'_> {
                 record: state.roster.latest().clone(),
                 size: self.primary.image.size(),
                 resumes: session.room.is_some(),
+                knows_tags: true,
             };
             Some(Kind::Hello.frame(session.id, &serde_json::to_vec(&hello).ok()?))
         })?;
@@ -100,7 +132,7 @@ impl Link<'_> {
             .write_all(&[self.node.as_bytes(), &hello[..]].concat())
             .ok()?;
         let mut answers = BufReader::new(&stream);
-        self.receive(&mut answers)?;
+        while self.receive(&mut answers)? == Kind::Tags {}
         let sent = self.with(|session| session.done)?;
         thread::scope(|scope| {
             scope.spawn(|| self.send(&stream, sent));
@@ -131,14 +163,19 @@ impl Link<'_> {
         }
     }
 
-    fn receive(self, answers: &mut impl Read) -> Option<()> {
+    fn receive(self, answers: &mut impl Read) -> Option<Kind> {
         let mut data = Vec::new();
         let (kind, number) = frame::read(answers, &mut data).ok()?;
         let mut state = locked(&self.primary.state);
         let session = state.sessions.get_mut(&self.node)?;
         match kind {
             Kind::Done => session.note_done(number, u64::from_le_bytes(data.try_into().ok()?)),
-            Kind::Digests => session.digests = Some((number, data)),
+            Kind::Digests | Kind::Read => session.answer = Some((kind, number, data)),
+            Kind::Tags if number < tags::PAGES_MAX && data.len() <= tags::PAGE_TAGS * 8 => drop(
+                session
+                    .tags
+                    .insert(crate::index(number), tags::parse(&data)),
+            ),
             _ => {
                 let reason = String::from_utf8_lossy(&data)
                     .chars()
@@ -152,6 +189,6 @@ impl Link<'_> {
         }
         drop(state);
         self.primary.answered.notify_all();
-        Some(())
+        Some(kind)
     }
 }

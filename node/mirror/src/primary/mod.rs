@@ -4,7 +4,9 @@
 
 mod link;
 mod resync;
+mod scrub;
 mod state;
+mod tagging;
 
 use std::{
     collections::BTreeMap,
@@ -18,17 +20,19 @@ use shoal_membership::{
     NodeId,
     bugs::{self, PlantedBug},
 };
-use shoal_scheduler::mirror::{Claim, ImageStatus, Roster, Term};
-use state::{BACKLOG_MAX, Frame, Session, State};
+use shoal_scheduler::mirror::{Claim, Roster, Term};
+use state::{Frame, Session, State};
 
 use crate::{
-    Error, Place, Service, device::Disk, frame::Kind, header, image::Image, locked, needs,
+    Error, Place, Service, Status, device::Disk, frame::Kind, header, image::Image, locked, needs,
 };
 
 /// A replica is dropped if it is silent for this long, or delays one request for twice as long.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The record is renewed this long after a write. A copy of a disk that is older than this can't pass as current.
 const RENEWED_AFTER: Duration = Duration::from_secs(10);
+/// The opening of a term waits this long for a silent replica once another one is equal, and this long in all.
+const OPENING_PATIENCE: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 const PING_AFTER: Duration = Duration::from_secs(1);
 const PACE: Duration = Duration::from_millis(100);
 /// Writes are sent when a flush follows, or when they have this many bytes.
@@ -38,6 +42,9 @@ pub(crate) struct Primary {
     place: Place,
     image: Image,
     state: Mutex<State>,
+    /// Held from a write until all sessions have it. Counts the bytes since regions were last tagged. Comes before `state`.
+    writing: Mutex<u64>,
+    began_at: Instant,
     /// Signals that there are frames to send.
     pushed: Condvar,
     /// Signals answers of replicas and voters.
@@ -51,6 +58,15 @@ impl Primary {
         let state = State {
             roster: Roster::new(claim),
             sessions: BTreeMap::new(),
+            awaited: claim
+                .first
+                .current
+                .iter()
+                .copied()
+                .filter(|node| Some(*node) != claim.first.primary)
+                .collect(),
+            repaired: BTreeMap::new(),
+            disputed: Default::default(),
             service,
             asked_at: Instant::now(),
             refusals: BTreeMap::new(),
@@ -63,10 +79,16 @@ impl Primary {
             place,
             image,
             state: state.into(),
+            writing: Mutex::default(),
+            began_at: Instant::now(),
             pushed: Condvar::new(),
             answered: Condvar::new(),
             answers_early: bugs::is_planted(PlantedBug::FlushAnsweredEarly),
         });
+        for work in [tagging::run, scrub::run] {
+            let own = primary.clone();
+            thread::spawn(move || work(&own));
+        }
         let own = primary.clone();
         thread::spawn(move || {
             let mut links = BTreeMap::new();
@@ -80,7 +102,15 @@ impl Primary {
     }
 
     /// Takes the agent's order, if it has one, and fills in the answer.
-    pub(crate) fn asked(&self, service: Option<&Service>, status: &mut ImageStatus) {
+    pub(crate) fn asked(
+        &self,
+        service: Option<&Service>,
+        Status {
+            image: status,
+            repaired,
+            ..
+        }: &mut Status,
+    ) {
         let mut state = locked(&self.state);
         if !state.has_agent() {
             state
@@ -102,6 +132,11 @@ impl Primary {
         }
         (status.header, status.proposal) = (state.header.clone(), Some(state.proposal.clone()));
         status.refusals = state.refusals.clone().into_iter().collect();
+        status.is_opening = !state.awaited.is_empty();
+        *repaired = state.repaired.clone().into_iter().collect();
+        if !state.disputed.is_empty() {
+            status.trouble.get_or_insert_with(|| "the replicas differ, and no two of them agree: check the disks and the app's data".to_owned());
+        }
     }
 
     pub(crate) fn term(&self) -> Term {
@@ -109,7 +144,43 @@ impl Primary {
     }
 
     pub(crate) fn is_binding(&self) -> bool {
-        locked(&self.state).roster.is_binding()
+        let state = locked(&self.state);
+        state.roster.is_binding() && state.awaited.is_empty()
+    }
+
+    /// Drops the replicas for which the app must wait no longer.
+    fn limit_opening(&self, state: &mut State) {
+        let [is_late, is_over] = OPENING_PATIENCE.map(|limit| self.began_at.elapsed() > limit);
+        let has_second = state.listed().next().is_some();
+        for node in state.awaited.clone() {
+            let is_silent = state
+                .sessions
+                .get(&node)
+                .is_none_or(|session| session.room.is_none());
+            if is_over || (is_late && is_silent && has_second) {
+                state.drop_replica(node);
+            }
+        }
+    }
+
+    /// The caller must hold `writing`. The image comes first. So a piece that a resync reads has this write, or is sent before it.
+    fn write_everywhere(&self, offset: u64, data: &[u8]) {
+        self.or_fail(self.image.write(offset, data));
+        let frame = Frame::new(Kind::Write.frame(offset, data));
+        let mut state = self.wait(Session::is_full, |_| true);
+        state.has_unflushed = true;
+        state.written_at.get_or_insert_with(Instant::now);
+        state
+            .sessions
+            .values_mut()
+            .for_each(|session| session.note_write(offset, data.len(), &frame));
+        if state
+            .sessions
+            .values()
+            .any(|session| session.backlog_bytes >= BATCH_BYTES)
+        {
+            self.pushed.notify_all();
+        }
     }
 
     fn tend_sessions(self: &Arc<Self>, links: &mut BTreeMap<NodeId, JoinHandle<()>>) {
@@ -132,8 +203,11 @@ impl Primary {
             state.change(Roster::renew);
         }
         links.retain(|_, link| !link.is_finished());
-        // A resync changes a replica, so it must be stale for certain.
-        for node in wanted.into_iter().filter(|_| state.roster.is_binding()) {
+        self.limit_opening(&mut state);
+        for node in wanted
+            .into_iter()
+            .filter(|node| state.roster.is_binding() || state.awaited.contains(node))
+        {
             let own = self.clone();
             links
                 .entry(node)
@@ -222,27 +296,10 @@ impl Disk for Primary {
         Ok(())
     }
 
-    /// The image comes first. So a piece that a resync reads has this write, or is sent before it.
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.or_fail(self.image.write(offset, data));
-        let frame = Frame::new(Kind::Write.frame(offset, data));
-        let mut state = self.wait(
-            |session| session.missed.is_none() && session.backlog_bytes >= BACKLOG_MAX,
-            |_| true,
-        );
-        state.has_unflushed = true;
-        state.written_at.get_or_insert_with(Instant::now);
-        state
-            .sessions
-            .values_mut()
-            .for_each(|session| session.note_write(offset, data.len(), &frame));
-        if state
-            .sessions
-            .values()
-            .any(|session| session.backlog_bytes >= BATCH_BYTES)
-        {
-            self.pushed.notify_all();
-        }
+        let mut written = locked(&self.writing);
+        *written += data.len() as u64;
+        self.write_everywhere(offset, data);
         Ok(())
     }
 

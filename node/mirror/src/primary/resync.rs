@@ -1,4 +1,4 @@
-//! Makes a replica current while the app goes on: compares all pieces, and sends those that differ beside the new writes.
+//! Makes a replica current while the app goes on: compares the regions with other tags, and sends the pieces that differ beside the new writes.
 //!
 //! The replica collects them in a stage. While it applies a large one, it takes no frames. So that the app need not wait,
 //! its writes are only noted then, and follow in a smaller stage.
@@ -9,6 +9,7 @@ use super::{link::Link, state::BACKLOG_MAX};
 use crate::{
     frame::Kind,
     image::{DIGEST_BYTES, PIECE, PIECE_BYTES, REGION},
+    tags::{self, PAGE_TAGS},
 };
 
 /// The app may have to wait until a stage of this size is applied.
@@ -59,23 +60,35 @@ pub(super) fn run(link: Link<'_>) -> Option<()> {
     link.with_state(|state| {
         state.refusals.remove(&link.node);
         state.change(|roster| roster.add(link.node));
+        if state.awaited.remove(&link.node) {
+            // Another replica may have been dropped since the commit.
+            state.send_header();
+        }
+        let tags = link.primary.image.tags();
+        state
+            .sessions
+            .get_mut(&link.node)?
+            .send_tags(&tags, tags.pages());
         Some(())
     })
 }
 
 fn compare(link: Link<'_>, region: u64) -> Option<()> {
-    // An answer may be lost with its connection.
-    let (ours, theirs) = loop {
-        let end = link.with(|session| session.push(Kind::Digests.frame(region, &[])))?;
-        let ours = or_end(link, link.primary.image.digests(region))?;
-        link.wait(|session| session.done >= end)?;
-        if let Some((_, theirs)) = link
-            .with(|session| session.digests.take())?
-            .filter(|(at, _)| *at == region)
-        {
-            break (ours, theirs);
-        }
-    };
+    let number = crate::index(region / REGION);
+    let own = link.primary.image.tags().of(number);
+    if own != tags::NONE
+        && link.with(|session| {
+            session
+                .tags
+                .get(&(number / PAGE_TAGS))?
+                .get(number % PAGE_TAGS)
+                .copied()
+        })? == Some(own)
+    {
+        return Some(());
+    }
+    let answer = link.ask(Kind::Digests, region, std::time::Duration::MAX);
+    let (ours, theirs) = (or_end(link, link.primary.image.digests(region))?, answer()?);
     let mut theirs = theirs.chunks(DIGEST_BYTES);
     let mut different = (0..)
         .zip(ours.chunks(DIGEST_BYTES))

@@ -1,7 +1,7 @@
 //! What the threads of a primary share: the roster, and the frames that each replica has not carried out yet.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     net::Shutdown,
     os::unix::net::UnixStream,
     sync::Arc,
@@ -15,12 +15,20 @@ use crate::{Service, frame::Kind, image::PIECE};
 
 /// Writes wait while a replica is this many bytes behind.
 pub(super) const BACKLOG_MAX: usize = 8 << 20;
+/// The same for a current replica. Each flush waits behind these bytes.
+const CURRENT_BACKLOG_MAX: usize = 1 << 20;
 
 pub(super) type Frame = Arc<Vec<u8>>;
 
 pub(super) struct State {
     pub(super) roster: Roster,
     pub(super) sessions: BTreeMap<NodeId, Session>,
+    /// The listed replicas that are not equal yet, while the term is [opening](shoal_scheduler::mirror::Claim::keeping).
+    pub(super) awaited: BTreeSet<NodeId>,
+    /// How many pieces the scrub has repaired on each machine.
+    pub(super) repaired: BTreeMap<NodeId, u64>,
+    /// The offsets of the regions in which the scrub has found no majority.
+    pub(super) disputed: BTreeSet<u64>,
     /// The agent's last order, and when it last asked.
     pub(super) service: Service,
     pub(super) asked_at: Instant,
@@ -48,7 +56,10 @@ pub(super) struct Session {
     pub(super) heard_at: Instant,
     /// The room on the replica's disk. `None`: it has not answered yet, and gets no writes.
     pub(super) room: Option<u64>,
-    pub(super) digests: Option<(u64, Vec<u8>)>,
+    /// The last answer to a question.
+    pub(super) answer: Option<(Kind, u64, Vec<u8>)>,
+    /// The pages of tags with which the replica has begun. Empty: its version knows none.
+    pub(super) tags: BTreeMap<usize, Vec<u64>>,
     /// While this is set, writes only set the bits of their pieces.
     pub(super) missed: Option<Vec<u64>>,
     pub(super) connection: Option<UnixStream>,
@@ -66,10 +77,21 @@ impl Session {
             total_bytes: 0,
             heard_at: Instant::now(),
             room: None,
-            digests: None,
+            answer: None,
+            tags: BTreeMap::new(),
             missed: Some(Vec::new()),
             connection: None,
         }
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.missed.is_none()
+            && self.backlog_bytes
+                >= if self.header_at > 0 {
+                    CURRENT_BACKLOG_MAX
+                } else {
+                    BACKLOG_MAX
+                }
     }
 
     /// Returns the count of frames up to this one.
@@ -79,6 +101,19 @@ impl Session {
         self.total_bytes += frame.len() as u64;
         self.backlog.push_back(frame);
         self.done + self.backlog.len() as u64
+    }
+
+    /// The replica must have been sent all that the image has in the regions with tags.
+    pub(super) fn send_tags(
+        &mut self,
+        tags: &crate::tags::Tags,
+        pages: impl IntoIterator<Item = usize>,
+    ) {
+        if !self.tags.is_empty() {
+            for page in pages {
+                self.push(Kind::Tags.frame(page as u64, &tags.page(page)));
+            }
+        }
     }
 
     pub(super) fn note_write(&mut self, offset: u64, length: usize, frame: &Frame) {
@@ -117,7 +152,7 @@ impl State {
         let current = &self.roster.latest().current;
         self.sessions
             .iter_mut()
-            .filter(|(node, _)| current.contains(node))
+            .filter(|(node, _)| current.contains(node) && !self.awaited.contains(node))
             .map(|(_, session)| session)
     }
 
@@ -126,11 +161,15 @@ impl State {
         let before = self.roster.latest().stamp;
         change(&mut self.roster);
         if self.roster.latest().stamp != before {
-            let frame = Frame::new(Kind::Header.frame(0, &codec::encode(self.roster.latest())));
-            self.listed()
-                .for_each(|session| session.header_at = session.push(frame.clone()));
-            self.written_at = None;
+            self.send_header();
         }
+    }
+
+    pub(super) fn send_header(&mut self) {
+        let frame = Frame::new(Kind::Header.frame(0, &codec::encode(self.roster.latest())));
+        self.listed()
+            .for_each(|session| session.header_at = session.push(frame.clone()));
+        self.written_at = None;
     }
 
     /// Ends sessions, and drops their replicas.
@@ -141,13 +180,16 @@ impl State {
                 .filter(|(node, session)| is_over(node, session))
                 .map(|(node, _)| *node),
         );
-        for node in over {
-            self.sessions
-                .remove(&node)
-                .iter_mut()
-                .for_each(Session::disconnect);
-            self.change(|roster| roster.remove(node));
-        }
+        over.into_iter().for_each(|node| self.drop_replica(node));
+    }
+
+    pub(super) fn drop_replica(&mut self, node: NodeId) {
+        self.sessions
+            .remove(&node)
+            .iter_mut()
+            .for_each(Session::disconnect);
+        self.awaited.remove(&node);
+        self.change(|roster| roster.remove(node));
     }
 
     /// Whether the agent carries frames now. Otherwise, a replica's silence says nothing about it.

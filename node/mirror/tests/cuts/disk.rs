@@ -16,6 +16,8 @@ pub(crate) struct VolatileDisk {
 
 struct Cache {
     has_power: bool,
+    /// The power fails in the flush that makes this zero.
+    flushes_left: u64,
     /// The offset of each unflushed write, with the bytes before and after it.
     writes: Vec<(u64, Vec<u8>, Vec<u8>)>,
     rng: ChaCha8Rng,
@@ -25,6 +27,7 @@ impl VolatileDisk {
     pub(crate) fn new(path: &str, seed: u64) -> Self {
         let cache = Cache {
             has_power: true,
+            flushes_left: u64::MAX,
             writes: Vec::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
         };
@@ -37,6 +40,14 @@ impl VolatileDisk {
     /// From now on, all requests fail.
     pub(crate) fn switch_off(&self) {
         self.cache.lock().unwrap().has_power = false;
+    }
+
+    pub(crate) fn fail_at_flush(&self, count: u64) {
+        self.cache.lock().unwrap().flushes_left = count;
+    }
+
+    pub(crate) fn has_power(&self) -> bool {
+        self.cache.lock().unwrap().has_power
     }
 
     /// Returns how many writes were dropped, torn and kept.
@@ -88,9 +99,11 @@ impl Disk for VolatileDisk {
 
     /// It takes a while, so that many cuts hit a flush.
     fn flush(&self) -> io::Result<()> {
-        thread::sleep(Duration::from_micros(
-            self.with_power(|cache| Ok(cache.rng.random_range(0..3_000)))?,
-        ));
+        thread::sleep(Duration::from_micros(self.with_power(|cache| {
+            cache.flushes_left -= 1;
+            cache.has_power = cache.flushes_left > 0;
+            Ok(cache.rng.random_range(0..3_000))
+        })?));
         self.with_power(|cache| {
             cache.writes.clear();
             Ok(())

@@ -105,12 +105,12 @@ impl Machine {
 
     fn supervise(&self) -> Option<()> {
         let mut service = self.service.lock().unwrap();
-        let proposal = self
+        let status = self
             .place()
             .ask(Some(&Order::Serve(Box::new(service.clone()?))))
             .ok()?
-            .image
-            .proposal?;
+            .image;
+        let proposal = status.proposal.filter(|_| !status.is_opening)?;
         let mut voters = VOTERS.lock().unwrap();
         let voters = voters.as_mut().filter(|_| self.is_plugged.load(SeqCst))?;
         voters.merge(&Register::storing(proposal.clone()));

@@ -1,4 +1,5 @@
 //! Cuts the power of the data path under PostgreSQL, MariaDB and SQLite. Needs root, and these three programs.
+//! A standby gets cuts on the same kind of disk. `ONLY=standby` or `ONLY=mirror` leaves the others out.
 //!
 //! `cargo test -p shoal-mirror --test cuts` makes one cut of each kind, and checks that planted bugs are found. With
 //! `SEEDS=0..20`, it makes 25 cuts for each of these seeds instead. Without `CAP_SYS_RESOURCE`, only the image grows,
@@ -14,6 +15,7 @@ mod ledger;
 mod machine;
 mod run;
 mod shell;
+mod standby;
 
 use std::{
     env,
@@ -25,11 +27,12 @@ use run::Cut;
 use shoal_membership::bugs::{self, PlantedBug};
 
 const CUTS_PER_SEED: usize = 25;
-/// Each with the kind of cut that finds it.
-const BUGS: [(PlantedBug, Cut); 3] = [
-    (PlantedBug::ReplicaSkipsFlush, Cut::All),
-    (PlantedBug::FlushAnsweredEarly, Cut::All),
-    (PlantedBug::StaleReplicaTakesOver, Cut::AfterReplica),
+/// Each with the kind of cut that finds it. `None`: it is a bug of standbys.
+const BUGS: [(PlantedBug, Option<Cut>); 4] = [
+    (PlantedBug::ReplicaSkipsFlush, Some(Cut::All)),
+    (PlantedBug::FlushAnsweredEarly, Some(Cut::All)),
+    (PlantedBug::StaleReplicaTakesOver, Some(Cut::AfterReplica)),
+    (PlantedBug::StandbySkipsFlush, None),
 ];
 
 fn number(variable: &str) -> Option<usize> {
@@ -39,19 +42,25 @@ fn number(variable: &str) -> Option<usize> {
 fn main() {
     let bug = number("CUT_BUG").map(|index| BUGS[index]);
     bugs::plant(bug.map(|(bug, _)| bug));
+    if let Some(serves) = number("KEEPER") {
+        return standby::keep(serves == 1);
+    }
     if let Some(machine) = number("HELPER_OF") {
         shoal_mirror::run(&machine::MACHINES[machine].place());
     }
     if let Some((seed, count)) = number("CUT_SEED").zip(number("CUT_COUNT")) {
         // The helper says why.
         std::mem::forget(File::open("/proc/self/ns/mnt"));
+        if number("CUT_STANDBY") == Some(1) {
+            return standby::run(seed as u64, count);
+        }
         return run::run(
             seed as u64,
             Cut::ALL
                 .into_iter()
                 .cycle()
                 .take(count)
-                .map(|cut| bug.map_or(cut, |(_, cut)| cut)),
+                .map(|cut| bug.and_then(|(_, cut)| cut).unwrap_or(cut)),
         );
     }
     if env::args()
@@ -76,10 +85,19 @@ fn main() {
             .unwrap()
     });
     let mut is_right = true;
-    for seed in seeds.clone().unwrap_or(0..1) {
+    let is_wanted = |is_standby: bool| {
+        env::var("ONLY")
+            .ok()
+            .is_none_or(|only| (only == "standby") == is_standby)
+    };
+    let runs = seeds
+        .clone()
+        .unwrap_or(0..1)
+        .flat_map(|seed| [(seed, false), (seed, true)]);
+    for (seed, is_standby) in runs.filter(|run| is_wanted(run.1)) {
         let result = in_namespaces(
-            seed,
-            if seeds.is_some() {
+            (seed, is_standby),
+            if seeds.is_some() || is_standby {
                 CUTS_PER_SEED
             } else {
                 Cut::ALL.len()
@@ -92,8 +110,13 @@ fn main() {
             result.unwrap_or_else(|said| format!("seed {seed} FAILED: {said}"))
         );
     }
-    for (index, (bug, _)) in BUGS.iter().enumerate().filter(|_| seeds.is_none()) {
-        let said = in_namespaces(0, 2 * CUTS_PER_SEED, Some(index)).unwrap_or_else(|said| said);
+    for (index, (bug, cut)) in BUGS
+        .iter()
+        .enumerate()
+        .filter(|(_, (_, cut))| seeds.is_none() && is_wanted(cut.is_none()))
+    {
+        let said = in_namespaces((0, cut.is_none()), 2 * CUTS_PER_SEED, Some(index))
+            .unwrap_or_else(|said| said);
         let finding = said.lines().find(|line| line.contains("DAMAGE"));
         is_right &= finding.is_some();
         println!(
@@ -107,7 +130,11 @@ fn main() {
 }
 
 /// All mounts and processes of a run end with it.
-fn in_namespaces(seed: usize, count: usize, bug: Option<usize>) -> Result<String, String> {
+fn in_namespaces(
+    (seed, is_standby): (usize, bool),
+    count: usize,
+    bug: Option<usize>,
+) -> Result<String, String> {
     let (folder, mut command) = (tempfile::tempdir().unwrap(), Command::new("unshare"));
     command
         .args([
@@ -120,9 +147,13 @@ fn in_namespaces(seed: usize, count: usize, bug: Option<usize>) -> Result<String
         ])
         .arg(env::current_exe().unwrap())
         .current_dir(&folder);
-    let settings = [("CUT_SEED", seed), ("CUT_COUNT", count)]
-        .into_iter()
-        .chain(Some("CUT_BUG").zip(bug));
+    let settings = [
+        ("CUT_SEED", seed),
+        ("CUT_COUNT", count),
+        ("CUT_STANDBY", is_standby.into()),
+    ]
+    .into_iter()
+    .chain(Some("CUT_BUG").zip(bug));
     let output = command
         .envs(settings.map(|(name, value)| (name, value.to_string())))
         .output()

@@ -56,6 +56,13 @@ pub(crate) fn run(seed: u64, cuts: impl Iterator<Item = Cut>) {
     run.primary.boot(seed);
     run.start(run.primary.claim().unwrap());
     let count = cuts.map(|cut| run.cut(cut)).count();
+    until(|| MACHINES.iter().all(is_listed));
+    sh("fsfreeze -f data/");
+    let compared = try_sh(
+        "cmp 0/disk/replica/image 1/disk/replica/image; cmp 0/disk/replica/image 2/disk/replica/image",
+    );
+    sh("fsfreeze -u data/");
+    compared.expect("DAMAGE: current replicas differ");
     let ([dropped, torn, kept], commits) = (run.damage, commits().iter().sum::<u64>());
     let size = sh("df -m --output=size data/ | tail -n 1");
     println!(
@@ -84,6 +91,12 @@ fn check_file_system(machine: &Machine) {
 
 impl Run {
     fn start(&mut self, claim: shoal_scheduler::mirror::Claim) {
+        // Replicas that are up by now stay current, and the others catch up later.
+        for machine in &MACHINES {
+            if self.rng.random_bool(0.7) {
+                machine.boot(self.rng.random());
+            }
+        }
         self.primary.promote(claim);
         sh(&format!("ln -sfn {}/mount data", self.primary.number));
         let starting = DATABASES

@@ -104,7 +104,7 @@ impl Anchor<'_> {
         rename(&new, &self.link())
     }
 
-    /// Puts data that has returned into the folder's place. Returns the new path of what it replaces. After a crash, the
+    /// Puts data that has returned into the folder's place. Returns the new path of what it replaces, if that is kept. After a crash, the
     /// next call finishes the work. `in_use`: the paths that running containers have mounted.
     pub(super) fn settle(&self, folder: &Path, in_use: &[PathBuf]) -> io::Result<Option<PathBuf>> {
         let (arrived, spent) = (beside(folder, ARRIVED), beside(self.0, "spent"));
@@ -112,8 +112,13 @@ impl Anchor<'_> {
             mounts: MountTable::read()?,
             in_use,
         };
+        // Copies leave out the files of servers, and a disk may have been mounted over others.
+        let is_superseded =
+            self.take_superseded(folder) && fixed.mounts.inside(folder).next().is_none();
         if self.has_data() && fixed.has(folder) {
-            return self.settle_inside(folder, &fixed);
+            return Ok(self
+                .settle_inside(folder, &fixed)?
+                .filter(|replaced| !is_superseded || remove(replaced).is_err()));
         }
         if self.has_data() {
             fs::create_dir_all(folder.parent().unwrap_or(folder))?;
@@ -138,7 +143,12 @@ impl Anchor<'_> {
         }
         rename(&Anchor(&arrived).own_data(), folder)?;
         remove(&arrived)?;
-        Ok(replaced)
+        Ok(replaced.filter(|replaced| {
+            !is_superseded
+                || remove(replaced)
+                    .or_else(|_| fs::remove_file(replaced))
+                    .is_err()
+        }))
     }
 }
 

@@ -43,17 +43,26 @@ impl CopyMark {
     /// Whether the volume whose data is in this folder was marked after its last change. A person may have written to the
     /// copy, for example to restore a backup. `changed_at`: in seconds since 1970.
     pub fn is_newer_than(data: &Path, changed_at: u64) -> bool {
-        let marked_at = fs::metadata(path_beside(data)).and_then(|mark| mark.modified());
-        let marked_at = marked_at
-            .ok()
-            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let marked_at = Self::time_of(data).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         marked_at.is_some_and(|at| changed_at <= at.as_secs())
+    }
+
+    pub(super) fn time_of(data: &Path) -> Option<std::time::SystemTime> {
+        fs::metadata(path_beside(data)).ok()?.modified().ok()
     }
 
     /// Marks the volume whose data is in this folder. A mark that a power cut has damaged counts as none.
     pub fn put(&self, data: &Path) -> io::Result<()> {
         let mut file = File::create(path_beside(data))?;
         file.write_all(&serde_json::to_vec(self)?)?;
+        file.sync_all()
+    }
+
+    /// The same, as of a time since 1970. Later changes of the files are not in the snapshot.
+    pub fn put_as_of(&self, data: &Path, at: std::time::Duration) -> io::Result<()> {
+        self.put(data)?;
+        let file = File::open(path_beside(data))?;
+        file.set_modified(UNIX_EPOCH + at)?;
         file.sync_all()
     }
 

@@ -45,7 +45,9 @@ impl LocalVolume {
 
     /// Prepares a copy that is about to become its data. An empty anchor would stand for the folder's old files.
     pub fn prepare_arrival(&self, copy: &std::path::Path) -> std::io::Result<()> {
+        let was_mirrored = self.is_mirrored();
         self.forget_mirror()?;
+        self.note_superseded(was_mirrored)?;
         let is_anchor =
             self.labels.contains_key(Folder::PATH_LABEL) && !self.name.ends_with(Folder::FIXED);
         match is_anchor && std::fs::read_dir(copy)?.next().is_none() {
@@ -88,6 +90,7 @@ impl LocalVolume {
 
     /// Lets whatever is in its place count as its data. Creates a missing folder. This blocks.
     pub fn accept(&self) -> std::io::Result<()> {
+        self.note_accepted()?;
         if let Some(place) = self.place().filter(|place| !place.exists()) {
             std::fs::create_dir_all(place)?;
         }

@@ -187,6 +187,7 @@ impl LocalVolume {
 
     /// The image has got its own files.
     pub fn note_copied_into_mirror(&self, mark: &CopyMark) -> io::Result<()> {
+        fs::write(self.data.with_file_name(super::superseded::IN_MIRROR), "\n")?;
         self.forget_restore()?;
         mark.put(&self.data)
     }

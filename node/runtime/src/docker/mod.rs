@@ -71,6 +71,7 @@ mod security;
 mod shared_volumes;
 mod socket_mounts;
 mod strays;
+mod superseded;
 mod taking_over;
 mod task_volumes;
 #[cfg(test)]

@@ -133,7 +133,10 @@ async fn read_back(restic: Restic<'_>, id: &str, extent: Extent) -> Result<(), C
         .check_of_backups(id)
         .cloned()
         .unwrap_or_default();
-    let read = restic.read_back(&mut check, extent).await;
+    let read = restic
+        .read_back(&mut check, extent)
+        .await
+        .map_err(CopyFailure::from);
     restic.0.update_report(|report| {
         report.backups.insert(id.to_owned(), check);
     });

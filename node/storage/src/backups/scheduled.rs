@@ -107,6 +107,7 @@ pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
                     node == view.this_node && part.names() == *names && own == *care
                 })
         }
+        Request::BackUpStandby { repository, .. } => is_scheduled(repository),
         Request::BackUpImage {
             repository, image, ..
         } => {

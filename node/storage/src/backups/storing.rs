@@ -4,10 +4,16 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use shoal_api_types::contents::Part;
+use shoal_api_types::repository::Repository;
 use shoal_membership::NodeId;
+use shoal_scheduler::recovery::{CopiedData, Step};
 use shoal_scheduler::{view::ClusterView, volume::CopyFailure};
 
 use super::{ZONE_TAG, staging, volumes};
+use crate::{
+    Shared,
+    wire::{self, Request},
+};
 use crate::{care::Care, snapshots::restic::Restic};
 
 /// Each needs a restic on this machine.
@@ -124,6 +130,12 @@ async fn store_zone(
 
 /// Lets the machines of an app make their snapshots.
 async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
+    if let Some(ids) = from_standby(shared, repository, app).await {
+        return app
+            .iter_mut()
+            .zip(ids)
+            .for_each(|(one, id)| (one.made, one.stored) = (Some(id.clone()), Ok(id)));
+    }
     let repositories = Vec::from_iter(app.iter().map(|one| match one.is_staged {
         true => staging::on(one.part.0, &one.part.1.names()),
         false => repository.clone(),
@@ -154,6 +166,64 @@ async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
             other => other,
         };
     }
+}
+
+/// Lets a keeper store all parts from one new round. `None`: their home has to do it.
+async fn from_standby(
+    shared: &Shared,
+    repository: &Repository,
+    app: &[Transfer],
+) -> Option<Vec<String>> {
+    let has_all = |data: &&CopiedData| {
+        data.step == Step::Stay
+            && app.iter().all(|one| {
+                !one.is_staged
+                    && one.part.0.to_string() == data.home
+                    && one
+                        .part
+                        .1
+                        .names()
+                        .iter()
+                        .all(|name| data.volumes.contains(name))
+            })
+    };
+    let slot = shared
+        .overview
+        .borrow()
+        .copied
+        .iter()
+        .find(has_all)?
+        .name
+        .clone();
+    let home = app.first().filter(|_| shared.uses_standbys())?.part.0;
+    let mut copies = match home == shared.me() {
+        true => crate::copies::taking::next_copies(shared, &slot, None, None).await,
+        false => wire::ask(shared, home, &Request::MakeRound { slot })
+            .await
+            .ok()?,
+    }?;
+    // This machine can reach the repository for certain.
+    copies.sort_by_key(|(keeper, _)| *keeper != shared.me());
+    let (keeper, copy) = copies
+        .into_iter()
+        .find_map(|(keeper, copy)| Some((keeper, copy.ok()??)))?;
+    let parts = Vec::from_iter(app.iter().map(|one| (one.part.1.names(), one.tags.clone())));
+    let stored = match keeper == shared.me() {
+        true => crate::standbys::history::back_up(shared, &copy, repository, &parts).await,
+        false => {
+            wire::ask(
+                shared,
+                keeper,
+                &Request::BackUpStandby {
+                    copy,
+                    repository: repository.clone(),
+                    parts,
+                },
+            )
+            .await
+        }
+    };
+    stored.inspect_err(|failure| tracing::info!(error = %failure.reason, "a backup can't read a standby, and reads the app's own files")).ok().filter(|ids| ids.len() == app.len())
 }
 
 /// A copied snapshot has another id than its original.

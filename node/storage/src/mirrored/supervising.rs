@@ -53,6 +53,13 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
     );
     loop {
         if let Some(status) = supervisor.look(mirror).await {
+            for (node, pieces) in status
+                .repaired
+                .iter()
+                .filter(|one| !mirror.helper.borrow().repaired.contains(one))
+            {
+                tracing::error!(app = %mirror.name, node = %shared.name_of(*node), pieces, "a replica had damaged bytes, which the other two have replaced: check that machine's disk");
+            }
             mirror
                 .helper
                 .send_if_modified(|last| std::mem::replace(last, status.clone()) != status);

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::Mirror;
 use crate::{
-    Shared, files, locked, receiving::swap, reservation::Reservation, snapshots::restoring,
+    Shared, files, locked, receiving::swap, reservation::Reservation, standbys::replacing,
 };
 
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -186,7 +186,7 @@ impl Volumes<'_> {
     /// Keeps snapshots and restores away from a volume that no container uses.
     async fn reserve(&self, name: &str) -> Result<Reservation<'_>, CopyFailure> {
         let alone = Reservation::of(self.shared, &[name.to_owned()], WAIT_MAX).await?;
-        restoring::check_unused(self.shared, name, true).await?;
+        replacing::check_unused(self.shared, name, true).await?;
         locked(&self.mirror.work).attached.remove(name);
         Ok(alone)
     }
@@ -229,7 +229,7 @@ impl Volumes<'_> {
             },
             |one| one.saved.clone(),
         );
-        if let Some(snapshot) = restoring::set_aside(
+        if let Some(snapshot) = replacing::set_aside(
             self.shared,
             &format!("{}.1", saved.volume.service),
             &[saved],
@@ -298,7 +298,7 @@ impl Volumes<'_> {
             })
             .await?;
         self.make_room(name, source.clone()).await?;
-        let mark = restoring::mark_of(&wanted.saved);
+        let mark = replacing::mark_of(&wanted.saved);
         self.with_files(name, move |path| {
             let new = path.with_file_name(".new");
             match fs::create_dir(path.with_file_name("")) {

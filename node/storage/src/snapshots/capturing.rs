@@ -30,15 +30,17 @@ pub(crate) struct Target<'a> {
     /// Whether all files must be read, because the repository has lost data.
     reads_all: bool,
     /// The id of the snapshot. After a failure, the repository gets no further one.
-    pub(super) stored: Result<String, CopyFailure>,
+    pub(crate) stored: Result<String, CopyFailure>,
+    pub(crate) is_damaged: bool,
 }
 
 impl<'a> Target<'a> {
-    pub(super) const fn new(restic: Restic<'a>, reads_all: bool) -> Self {
+    pub(crate) const fn new(restic: Restic<'a>, reads_all: bool) -> Self {
         Self {
             restic,
             reads_all,
             stored: Ok(String::new()),
+            is_damaged: false,
         }
     }
 }
@@ -52,9 +54,13 @@ async fn store(targets: &mut [Target<'_>], run: &Run<'_>, limit: Duration) {
             let mut run = run.clone();
             run.arguments
                 .extend(std::mem::take(&mut target.reads_all).then(|| "--force".to_owned()));
-            target.stored = timeout(limit, target.restic.back_up(run))
+            let stored = timeout(limit, target.restic.store(run))
                 .await
-                .unwrap_or_else(|_| Err(long_pause(limit)));
+                .unwrap_or_else(|_| Err(long_pause(limit).into()));
+            target.is_damaged = stored
+                .as_ref()
+                .is_err_and(|error| error.is_of_damaged_copy());
+            target.stored = stored.map_err(Into::into);
         });
     join_all(storing).await;
 }
@@ -97,6 +103,7 @@ impl ReservedVolumes<'_> {
     ) -> Result<String, CopyFailure> {
         let repository = self.shared.copies_on(self.shared.me(), name)?;
         self.check_room(name).await?;
+        let _alone = keeping::reserve_writing(self.shared, name).await?;
         Restic(self.shared, &repository).create().await?;
         self.capture(Restic(self.shared, &repository), care, tags)
             .await
@@ -121,7 +128,7 @@ impl ReservedVolumes<'_> {
     }
 
     /// Stores snapshots with these tags. Returns a fingerprint of the files from just before them.
-    pub(super) async fn capture_all(
+    pub(crate) async fn capture_all(
         &self,
         targets: &mut [Target<'_>],
         care: &Care,
@@ -160,11 +167,11 @@ impl ReservedVolumes<'_> {
         let links = links
             .await
             .map_err(|error| self.shared.file_failure(raw_links::LIST, &error))?;
-        let mut frozen = self.frozen(&before).await;
+        let mut frozen = self.frozen(before.is_on_one_device).await;
         if frozen.is_some() && self.seat.is_some() && !care.pause_max.is_zero() {
             let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
             frozen = Some(
-                self.while_paused(care.pause_max, self.frozen(&before))
+                self.while_paused(care.pause_max, self.frozen(before.is_on_one_device))
                     .await?
                     .flatten()
                     .ok_or_else(restarted)?,
@@ -206,10 +213,9 @@ impl ReservedVolumes<'_> {
     }
 
     /// A snapshot of the file system, if it can make one.
-    async fn frozen(&self, files: &Fingerprint) -> Option<Frozen> {
+    pub(crate) async fn frozen(&self, is_possible: bool) -> Option<Frozen> {
         let (volumes, mounts) = (self.volumes.clone(), self.shared.data_dir.join("frozen"));
-        let taking = files
-            .is_on_one_device
+        let taking = is_possible
             .then(|| tokio::task::spawn_blocking(move || Frozen::take(&volumes, &mounts)));
         taking?.await.ok()?
     }

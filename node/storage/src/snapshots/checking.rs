@@ -2,11 +2,10 @@
 
 use shoal_api_types::protection::Check;
 use shoal_host::wall_time;
-use shoal_scheduler::volume::CopyFailure;
 
 use super::{
     restic::{Restic, Run},
-    restic_errors::{Cause, DAMAGED, ResticError},
+    restic_errors::{Cause, ResticError},
 };
 
 /// A part has about this many of restic's pack files: 256 MiB of a copy, or up to 1 GiB of a backup.
@@ -32,10 +31,6 @@ pub(crate) fn is_due(check: &Check) -> bool {
     wall_time::now().as_secs().abs_diff(check.at) >= if is_over { PASS_EVERY } else { PART_EVERY }
 }
 
-pub(crate) fn is_damage(failure: &CopyFailure) -> bool {
-    failure.reason.starts_with(DAMAGED)
-}
-
 impl Restic<'_> {
     /// Checks that no snapshot lacks data. `options` say which data to read.
     pub(super) async fn check(self, options: &[&str]) -> Result<(), ResticError> {
@@ -54,7 +49,7 @@ impl Restic<'_> {
         self,
         check: &mut Check,
         extent: Extent,
-    ) -> Result<(), CopyFailure> {
+    ) -> Result<(), ResticError> {
         let reading = async {
             let Extent::NextPart(parts_max) = extent else {
                 (check.parts, check.parts_read) = (1, 0);
@@ -95,6 +90,6 @@ impl Restic<'_> {
             }
             Err(_) => {}
         }
-        Ok(read?)
+        read
     }
 }

@@ -17,10 +17,10 @@ const SUBVOLUME_TOP: u64 = 256;
 const DELETIONS_MAX: u32 = 6;
 
 /// A read-only snapshot of the file system that has some volumes. Dropping it deletes it, which blocks.
-pub(super) struct Frozen {
+pub(crate) struct Frozen {
     plan: Plan,
     /// The volumes, each with the folder of its files in the snapshot.
-    pub(super) volumes: Vec<(String, PathBuf)>,
+    pub(crate) volumes: Vec<(String, PathBuf)>,
 }
 
 /// How to take a snapshot of one kind of file system.
@@ -205,6 +205,11 @@ impl Frozen {
     /// one file system that has snapshots, or its programs are missing.
     pub(super) fn take(volumes: &[(String, PathBuf)], mounts: &Path) -> Option<Self> {
         let (volume, first) = volumes.first()?;
+        // btrfs and ZFS have no device of their own. For a plain disk, no program need run.
+        let device = first.metadata().ok()?.dev();
+        let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+        (major == 0 || Path::new(&format!("/sys/dev/block/{major}:{minor}/dm")).exists())
+            .then_some(())?;
         let name = format!(
             "shoal-snapshot-{:.8}",
             blake3::hash(volume.as_bytes()).to_hex()

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 use serde::{Deserialize, Serialize};
 pub(crate) use shoal_api_types::jobs::FoundSnapshot;
 use shoal_api_types::{
-    jobs::{ListedSnapshot, Purpose, UNDO_STEPS},
+    jobs::{KeptCopy, Purpose, UNDO_STEPS},
     repository::Folder,
 };
 use shoal_scheduler::volume::CopyFailure;
@@ -18,6 +18,10 @@ use crate::{Shared, files, locked, repository, repository::ASIDE, reservation::R
 
 /// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
 pub(crate) const DRAFT: &str = "draft";
+/// The tag of data that a restore has replaced. It is tagged as manual, too, so that no version of Shoal deletes it.
+pub(crate) const SET_ASIDE: &str = "set-aside";
+/// The tag of a snapshot in which only a dump is consistent.
+pub(crate) const ONLY_DUMP: &str = "only-dump";
 /// Stands for the id of a key in the names of the repositories of `backups/staging.rs`.
 pub(crate) const STAGED: &str = "staged";
 /// Keep the `NEWEST` latest snapshots, and one per day for `DAYS` days.
@@ -25,7 +29,7 @@ const NEWEST: usize = 3;
 const DAYS: usize = 7;
 /// The tag that identifies the data in a snapshot. A slot may start again with empty volumes. The last snapshots of this many
 /// beginnings stay, too.
-pub(super) const DATA: &str = "data";
+pub(crate) const DATA: &str = "data";
 const BEGINNINGS: usize = 4;
 /// Old snapshots are deleted when a repository has more than this many. Deleting reads the whole index.
 const PRUNE_ABOVE: usize = 24;
@@ -34,35 +38,43 @@ const PRUNE_ABOVE: usize = 24;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Kept {
-    pub(super) exists: bool,
+    pub(crate) exists: bool,
     /// The ids of the snapshots.
-    pub(super) ids: Vec<String>,
-    pub(super) free_bytes: u64,
+    pub(crate) ids: Vec<String>,
+    pub(crate) free_bytes: u64,
     /// Whether the repository has lost data: see `repairing.rs`.
-    pub(super) is_damaged: bool,
+    pub(crate) is_damaged: bool,
 }
 
-pub(super) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
+pub(crate) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
     // If the creation of a repository was interrupted, its key would be in the way.
     if !path.join("config").exists() && repository::ids_in(&path).is_empty() {
         let _ = fs::remove_dir_all(path.join("keys"));
     }
-    let mut free = path.ancestors().map(files::free_bytes);
+
     Ok(Kept {
         exists: path.join("config").exists(),
         ids: repository::ids_in(&path),
         is_damaged: shared.is_damaged(name),
-        free_bytes: free.find_map(Result::ok).unwrap_or(0),
+        free_bytes: free_bytes(shared),
     })
 }
 
 /// Waits until this machine does no other work in a repository.
-pub(super) async fn reserve<'a>(
+pub(crate) async fn reserve<'a>(
     shared: &'a Shared,
     name: &str,
 ) -> Result<Reservation<'a>, CopyFailure> {
     Reservation::of(shared, &[name.to_owned()], Duration::from_secs(600)).await
+}
+
+/// Waits until this machine adds no other snapshot to a repository. A slow check may go on meanwhile.
+pub(crate) async fn reserve_writing<'a>(
+    shared: &'a Shared,
+    name: &str,
+) -> Result<Reservation<'a>, CopyFailure> {
+    reserve(shared, &format!("{name}/snapshots")).await
 }
 
 /// The names of this machine's repositories.
@@ -81,7 +93,16 @@ pub(crate) fn names(shared: &Shared) -> Vec<String> {
 }
 
 /// The names of all repositories, or of those of one service, each with the name of its slot.
-pub(super) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String, String)> {
+pub(crate) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String, String)> {
+    let found = names(shared).into_iter().filter_map(|name| {
+        let slot = name.rsplit('/').next()?.trim_end_matches(ASIDE).to_owned();
+        is_of_service(shared, &slot, service).then_some((name, slot))
+    });
+    found.collect()
+}
+
+/// Whether a service writes to the data that is named after a slot. `None` stands for any service.
+pub(crate) fn is_of_service(shared: &Shared, slot: &str, service: Option<&str>) -> bool {
     let id = shared
         .view
         .borrow()
@@ -89,23 +110,27 @@ pub(super) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String,
         .values()
         .find(|one| Some(one.spec.name.as_str()) == service)
         .map(|one| one.id);
-    let mut with_others = shared.overview.borrow().clone();
-    with_others.retain(|other| Some(*other) == id);
-    let found = names(shared).into_iter().filter_map(|name| {
-        let slot = name.rsplit('/').next()?.trim_end_matches(ASIDE).to_owned();
-        (service.is_none()
-            || with_others.copied.iter().any(|one| one.name == slot)
-            || slot.rsplit_once('.').map(|parts| parts.0) == service)
-            .then_some((name, slot))
-    });
-    found.collect()
+    service.is_none()
+        || slot.rsplit_once('.').map(|parts| parts.0) == service
+        || shared
+            .overview
+            .borrow()
+            .copied
+            .iter()
+            .any(|one| one.name == slot && id.is_some_and(|id| one.services.contains(&id)))
+}
+
+/// The room for repositories.
+pub(crate) fn free_bytes(shared: &Shared) -> u64 {
+    shared
+        .copies_folder()
+        .ancestors()
+        .find_map(|path| files::free_bytes(path).ok())
+        .unwrap_or(0)
 }
 
 /// The snapshots on this machine, and why some repositories can't be read. `service`: only those of this service.
-pub(crate) async fn list(
-    shared: &Shared,
-    service: Option<&str>,
-) -> (Vec<ListedSnapshot>, Vec<String>) {
+pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> (Vec<KeptCopy>, Vec<String>) {
     let (mut found, mut warnings) = (Vec::new(), Vec::new());
     for (name, slot) in of_service(shared, service) {
         let listed = async {
@@ -122,9 +147,12 @@ pub(crate) async fn list(
             Vec::new()
         });
         found.extend(listed.into_iter().filter(|one| !is_draft(one)).map(|one| {
-            ListedSnapshot {
-                purpose: purpose_of(&one),
-                found: FoundSnapshot {
+            let (purpose, is_set_aside) = (
+                purpose_of(&one),
+                name.ends_with(ASIDE) || one.tags.iter().any(|tag| tag == SET_ASIDE),
+            );
+            KeptCopy::new(
+                FoundSnapshot {
                     name: format!("{name}/{}", one.short_id),
                     slot: slot.clone(),
                     volumes: one
@@ -134,10 +162,11 @@ pub(crate) async fn list(
                         .filter(|name| name != raw_links::LIST)
                         .collect(),
                     taken_at: one.time,
-                    is_set_aside: name.ends_with(ASIDE),
+                    is_set_aside,
                     is_damaged: shared.is_damaged(&name),
                 },
-            }
+                purpose.filter(|_| !is_set_aside),
+            )
         }));
     }
     (found, warnings)
@@ -146,12 +175,13 @@ pub(crate) async fn list(
 pub(crate) fn tag_of(purpose: Purpose) -> String {
     match purpose {
         Purpose::Update => "before-update",
+        Purpose::SetAside => return format!("manual,{SET_ASIDE}"),
         _ => "manual",
     }
     .to_owned()
 }
 
-pub(super) fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
+pub(crate) fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
     [Purpose::Manual, Purpose::Update]
         .into_iter()
         .find(|purpose| snapshot.tags.contains(&tag_of(*purpose)))
@@ -219,7 +249,7 @@ pub(crate) async fn tidy(
     }
 }
 
-/// Deletes a snapshot. With the last one, its repository is deleted.
+/// Deletes a snapshot. With the last snapshot, its repository is deleted.
 pub(crate) async fn remove(shared: &Shared, snapshot: &str) -> Result<(), CopyFailure> {
     let (name, id) = repository::split(snapshot)?;
     let repository = shared.copies_on(shared.me(), name)?;

@@ -142,7 +142,7 @@ impl Shared {
     }
 
     /// One of the repositories for copies on a node.
-    pub(super) fn copies_on(&self, node: NodeId, name: &str) -> Result<Repository, CopyFailure> {
+    pub(crate) fn copies_on(&self, node: NodeId, name: &str) -> Result<Repository, CopyFailure> {
         Ok(Repository {
             password: self.password(name.split('/').next().unwrap_or_default())?,
             location: Location::OnNode {

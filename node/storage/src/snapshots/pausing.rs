@@ -20,19 +20,17 @@ use crate::{
     wire::{Seat, Stage},
 };
 
-/// The beginning of the reason if a snapshot does not end within the pause.
-pub(super) const LONG_PAUSE: &str = "the snapshot needs a longer pause of the task";
 /// Time limit for the command before a snapshot.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 
-pub(super) fn long_pause(limit: Duration) -> CopyFailure {
+pub(crate) fn long_pause(limit: Duration) -> CopyFailure {
     CopyFailure::lasting(format!(
-        "{LONG_PAUSE} than {:.0} s. Raise the volume's setting `pause`, or dump the data with `before`",
+        "the snapshot needs a longer pause of the task than {:.0} s. Its changing files are too large: use --mirror, or raise the volume's setting `pause`",
         limit.as_secs_f64()
     ))
 }
 
-pub(super) fn restarted() -> CopyFailure {
+pub(crate) fn restarted() -> CopyFailure {
     CopyFailure::interruption("the task has restarted during the snapshot".to_owned())
 }
 
@@ -50,17 +48,16 @@ pub(crate) async fn resume_tasks(shared: Arc<Shared>) {
 
 /// Volumes of this machine that are reserved for a snapshot. Two snapshots at a time would end each other's pauses.
 pub(crate) struct ReservedVolumes<'a> {
-    pub(super) shared: &'a Shared,
+    pub(crate) shared: &'a Shared,
     /// Each volume's name, and the folder with its files.
-    pub(super) volumes: Vec<(String, PathBuf)>,
+    pub(crate) volumes: Vec<(String, PathBuf)>,
     /// Set if other snapshots must be from the same moment.
     pub(crate) seat: Option<Seat>,
-    /// Whether short pauses are worth the space of a shadow.
-    pub(super) prefers_shadow: bool,
+
     /// Whether the engine did not answer, so that no task can be paused.
-    pub(super) lacks_engine: bool,
+    pub(crate) lacks_engine: bool,
     /// For how long tasks were paused so far.
-    pub(super) paused_for: Mutex<Duration>,
+    pub(crate) paused_for: Mutex<Duration>,
     _reservation: Reservation<'a>,
 }
 
@@ -80,7 +77,7 @@ impl<'a> ReservedVolumes<'a> {
             shared,
             volumes,
             seat: None,
-            prefers_shadow: false,
+
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
             _reservation,
@@ -88,7 +85,7 @@ impl<'a> ReservedVolumes<'a> {
     }
 
     /// Does some work with the folder of each volume, on a thread that may wait.
-    pub(super) async fn for_each_folder(
+    pub(crate) async fn for_each_folder(
         &self,
         work: impl Fn(&Path) -> io::Result<()> + Copy + Send + 'static,
     ) -> Result<(), CopyFailure> {
@@ -100,7 +97,7 @@ impl<'a> ReservedVolumes<'a> {
     }
 
     /// Whether the files of all volumes are still in their folders. Restored data moves just before its task starts.
-    pub(super) async fn are_in_place(&self) -> Result<bool, CopyFailure> {
+    pub(crate) async fn are_in_place(&self) -> Result<bool, CopyFailure> {
         for (name, folder) in &self.volumes {
             if self.shared.existing(name).await?.contents() != *folder {
                 return Ok(false);
@@ -109,7 +106,7 @@ impl<'a> ReservedVolumes<'a> {
         Ok(true)
     }
 
-    pub(super) async fn fingerprint(&self) -> Result<Fingerprint, CopyFailure> {
+    pub(crate) async fn fingerprint(&self) -> Result<Fingerprint, CopyFailure> {
         let folders: Vec<PathBuf> = self.volumes.iter().map(|(_, path)| path.clone()).collect();
         if let Some(missing) = folders.iter().find(|folder| !folder.exists()) {
             return Err(CopyFailure::lasting(format!(
@@ -124,7 +121,7 @@ impl<'a> ReservedVolumes<'a> {
     }
 
     /// The containers of the tasks that write to the volumes.
-    pub(super) async fn writers(&self) -> Result<BTreeSet<String>, CopyFailure> {
+    pub(crate) async fn writers(&self) -> Result<BTreeSet<String>, CopyFailure> {
         let mut writers = BTreeSet::new();
         for (name, _) in self.volumes.iter().filter(|_| !self.lacks_engine) {
             let users = self.shared.engine.users_of(name).await;
@@ -140,7 +137,7 @@ impl<'a> ReservedVolumes<'a> {
         Ok(writers)
     }
 
-    pub(super) async fn run_command(&self, command: &str) -> Result<(), CopyFailure> {
+    pub(crate) async fn run_command(&self, command: &str) -> Result<(), CopyFailure> {
         let failure = |words: String| {
             CopyFailure::lasting(format!("the command before the snapshot {words}"))
         };
@@ -202,7 +199,7 @@ impl<'a> ReservedVolumes<'a> {
     }
 
     /// Does some work while the tasks are paused, within about the time `limit`. `None`: another task has started meanwhile.
-    pub(super) async fn while_paused<T>(
+    pub(crate) async fn while_paused<T>(
         &self,
         limit: Duration,
         work: impl Future<Output = T>,

@@ -27,10 +27,10 @@ use tempfile::NamedTempFile;
 use crate::files;
 
 /// The name of the list in a snapshot. No volume can have it.
-pub(super) const LIST: &str = ".links";
+pub(crate) const LIST: &str = ".links";
 
 /// Lists the links of some volumes in a new file in this folder.
-pub(super) fn list(volumes: &[(String, PathBuf)], folder: &Path) -> io::Result<NamedTempFile> {
+pub(crate) fn list(volumes: &[(String, PathBuf)], folder: &Path) -> io::Result<NamedTempFile> {
     let mut list = BufWriter::new(NamedTempFile::new_in(folder)?);
     for (name, top) in volumes {
         files::walk(top, |path, metadata, _| {
@@ -48,7 +48,7 @@ pub(super) fn list(volumes: &[(String, PathBuf)], folder: &Path) -> io::Result<N
 }
 
 /// Corrects the links in a restored snapshot. Only a walk finds them, so the list can't lead out of the folder.
-pub(super) fn correct(restored: &Path) -> io::Result<()> {
+pub(crate) fn correct(restored: &Path) -> io::Result<()> {
     let list = match fs::read(restored.join(LIST).join(SINGLE_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         list => list?,

@@ -1,8 +1,8 @@
 //! Finds damage in the copies that this machine keeps, and repairs it.
 //!
 //! 1. A check or a restore finds the damage, and the copy is marked.
-//! 2. Only when the slot's home is ready for its next snapshot, the damaged files are deleted.
-//! 3. The home reads all its files again, and sends what the repository lacks.
+//! 2. Only when the next snapshot is about to be made, the damaged files are deleted.
+//! 3. restic reads all files again, and stores what the repository lacks.
 //! 4. If an older snapshot still lacks data, the older ones are deleted, except complete ones that a user has asked for.
 //!    Then the mark ends.
 
@@ -16,15 +16,15 @@ use sha2::{Digest, Sha256};
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{
-    checking::{Extent, is_damage},
+    checking::Extent,
     keeping::{self, Kept, kept},
     restic::{Restic, Run},
-    restic_errors::{Cause, WRONG_PASSWORD},
+    restic_errors::{Cause, ResticError},
 };
 use crate::{Shared, files, repository};
 
 impl Shared {
-    pub(super) fn is_damaged(&self, name: &str) -> bool {
+    pub(crate) fn is_damaged(&self, name: &str) -> bool {
         self.report
             .borrow()
             .copies
@@ -44,13 +44,8 @@ impl Shared {
     }
 }
 
-/// The password of a copy is always right, so restic refuses it only if the key's file is damaged.
-pub(super) fn is_damaged_copy(failure: &CopyFailure) -> bool {
-    is_damage(failure) || failure.reason == WRONG_PASSWORD
-}
-
 /// Reads a repository of this machine back.
-pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Result<(), CopyFailure> {
+pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Result<(), ResticError> {
     let repository = shared.copies_on(shared.me(), name)?;
     let _alone = keeping::reserve(shared, name).await?;
     let mut check = shared
@@ -68,38 +63,15 @@ pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Resul
     shared.update_report(|report| {
         report.copies.insert(name.to_owned(), check);
     });
-    if read.as_ref().is_err_and(is_damaged_copy) {
+    if read.as_ref().is_err_and(ResticError::is_of_damaged_copy) {
         shared.mark_damaged(name);
     }
     read
 }
 
-/// Reads all repositories of this machine in full, or those of one service. Returns each slot with what is wrong.
-pub(crate) async fn verify_all(
-    shared: &Shared,
-    service: Option<&str>,
-) -> Vec<(String, Option<String>)> {
-    let mut results = Vec::new();
-    for (name, _) in keeping::of_service(shared, service) {
-        let failure = verify(shared, &name, Extent::All).await.err();
-        let words = failure.map(|failure| {
-            if is_damaged_copy(&failure) {
-                "damaged".to_owned()
-            } else {
-                failure.reason
-            }
-        });
-        results.push((
-            name.rsplit('/').next().unwrap_or_default().to_owned(),
-            words,
-        ));
-    }
-    results
-}
-
 /// Gets a repository ready for the next snapshot, and tells what it has.
 ///
-/// Only the slot's home writes to the repository, and it asks this between two runs of restic. So a lock is left from a run
+/// Only this machine or the slot's home writes to the repository, and it asks this between two runs of restic. So a lock is left from a run
 /// that was interrupted. What that run has stored is added to the index, so that it need not cross the link again.
 pub(crate) async fn get_ready(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     let (mut known, path) = (kept(shared, name)?, shared.copies_folder().join(name));
@@ -117,11 +89,22 @@ pub(crate) async fn get_ready(shared: &Shared, name: &str) -> Result<Kept, CopyF
             ..kept(shared, name)?
         };
     } else if known.exists && !repository::entries(&path.join("locks")).is_empty() {
-        let _alone = keeping::reserve(shared, name).await?;
+        let _alone = (
+            keeping::reserve_writing(shared, name).await?,
+            keeping::reserve(shared, name).await?,
+        );
         let repository = shared.copies_on(shared.me(), name)?;
         let restic = Restic(shared, &repository);
-        restic.run(Run::of(["unlock", "--remove-all"])).await?;
-        restic.run(Run::of(["rebuild-index", "--quiet"])).await?;
+        for command in [["unlock", "--remove-all"], ["rebuild-index", "--quiet"]] {
+            restic
+                .diagnose(Run::of(command))
+                .await
+                .inspect_err(|error| {
+                    if error.is_of_damaged_copy() {
+                        shared.mark_damaged(name)
+                    }
+                })?;
+        }
     }
     Ok(known)
 }

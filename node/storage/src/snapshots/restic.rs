@@ -24,7 +24,7 @@ use tokio::{
 use super::{
     forwarding::forward,
     restic_cache,
-    restic_errors::{NO_REPOSITORY, ResticError, explain, first_errors, unreadable},
+    restic_errors::{Cause, ResticError, explain, first_errors, unreadable},
     standstill::standstill,
 };
 use crate::rsync::CONFINE;
@@ -101,10 +101,10 @@ impl Restic<'_> {
     /// The id of the repository. `None`: it does not exist.
     pub(crate) async fn id(self) -> Result<Option<String>, CopyFailure> {
         let config = match self
-            .run(Run::of(["cat", "config", "--no-lock", "--quiet"]))
+            .diagnose(Run::of(["cat", "config", "--no-lock", "--quiet"]))
             .await
         {
-            Err(failure) if failure.reason.starts_with(NO_REPOSITORY) => return Ok(None),
+            Err(error) if error.cause == Cause::NoRepository => return Ok(None),
             config => serde_json::from_slice::<serde_json::Value>(&config?).unwrap_or_default(),
         };
         config["id"]
@@ -137,26 +137,31 @@ impl Restic<'_> {
     }
 
     /// `kept`: the ids of all snapshots that the repository has.
-    pub(super) async fn trim_cache(self, kept: Vec<String>) {
+    pub(crate) async fn trim_cache(self, kept: Vec<String>) {
         let data_dir = self.0.data_dir.clone();
         // This fails if the agent is stopping.
         let _ = tokio::task::spawn_blocking(move || restic_cache::trim(&data_dir, &kept)).await;
     }
 
     /// Makes a snapshot. Returns its id.
-    pub(crate) async fn back_up(self, mut run: Run<'_>) -> Result<String, CopyFailure> {
+    pub(crate) async fn back_up(self, run: Run<'_>) -> Result<String, CopyFailure> {
+        Ok(self.store(run).await?)
+    }
+
+    /// The same, with the cause of a failure.
+    pub(crate) async fn store(self, mut run: Run<'_>) -> Result<String, ResticError> {
         // With one name for all machines, restic finds the last snapshot even after a move.
         let first = ["backup", "--json", "--quiet", "--host", "shoal"].map(str::to_owned);
         run.arguments.splice(..0, first);
         run.arguments
             .extend(run.volumes.iter().map(|(name, _)| name.clone()));
-        let output = self.run(run).await?;
+        let output = self.diagnose(run).await?;
         let mut lines = output.rsplit(|byte| *byte == b'\n');
         let id = lines.find_map(|line| {
             let line: serde_json::Value = serde_json::from_slice(line).ok()?;
             Some(line["snapshot_id"].as_str()?.get(..ID_LENGTH)?.to_owned())
         });
-        id.ok_or_else(unreadable)
+        Ok(id.ok_or_else(unreadable)?)
     }
 
     /// Deletes snapshots, and frees their space.
@@ -175,7 +180,7 @@ impl Restic<'_> {
     }
 
     /// The same, with the cause of a failure.
-    pub(super) async fn diagnose(self, run: Run<'_>) -> Result<Vec<u8>, ResticError> {
+    pub(crate) async fn diagnose(self, run: Run<'_>) -> Result<Vec<u8>, ResticError> {
         match self.run_once(&run).await {
             // A run that was killed leaves its lock. restic removes only those whose process is gone.
             Err(error) if error.failure.reason.contains("is already locked") => {

@@ -22,13 +22,21 @@ pub(super) fn unreadable() -> CopyFailure {
 pub(super) enum Cause {
     Damage,
     WrongPassword,
+    NoRepository,
     Other,
 }
 
 #[derive(Debug)]
-pub(super) struct ResticError {
+pub(crate) struct ResticError {
     pub(super) cause: Cause,
-    pub(super) failure: CopyFailure,
+    pub(crate) failure: CopyFailure,
+}
+
+impl ResticError {
+    /// The password of a copy is always right, so restic refuses it only if the key's file is damaged.
+    pub(crate) fn is_of_damaged_copy(&self) -> bool {
+        matches!(self.cause, Cause::Damage | Cause::WrongPassword)
+    }
 }
 
 impl Cause {
@@ -77,7 +85,7 @@ pub(super) async fn first_errors(
                 return Err(explain(why));
             }
             if is_opening && why.contains("bucket does not exist") {
-                return Err(Cause::Other.error(format!("{NO_REPOSITORY} at this place")));
+                return Err(Cause::NoRepository.error(format!("{NO_REPOSITORY} at this place")));
             }
             if attempts >= OPENINGS_MAX {
                 let why = why.split_once(": ").map_or(why, |(_, why)| why);
@@ -152,7 +160,7 @@ pub(super) fn explain(errors: &str) -> ResticError {
                 .to_owned()
         }
         _ if is_absent && has(&["Is there a repository"]) => {
-            format!("{NO_REPOSITORY} at this place")
+            return Cause::NoRepository.error(format!("{NO_REPOSITORY} at this place"));
         }
         _ if has(&["no space left"]) => "a disk is full".to_owned(),
         _ if is_count

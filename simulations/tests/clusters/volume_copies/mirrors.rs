@@ -279,3 +279,31 @@ fn demote_home(world: &mut World) {
         },
     );
 }
+
+#[test]
+fn a_power_cut_of_the_new_primary_at_any_moment_of_a_takeover_leaves_a_current_replica() {
+    for step in 0..12 {
+        let mut world = with_mirror(3, 11);
+        let before = writes(&world, 0);
+        world.runtime.copy = SECOND * 3_600..=SECOND * 3_600;
+        let service = *view(&mut world, 0).services.keys().next().unwrap();
+        let node = Some(world.machines[2].id());
+        world.order(
+            0,
+            Order::MoveVolume {
+                service,
+                slot: shoal_scheduler::task::Slot::Number(1),
+                node,
+                rate_max: 0,
+            },
+        );
+        assert!(until(&mut world, SECOND * 30, |world| places(world).is_empty()));
+        pass(&mut world, SECOND / 3 * step);
+        world.cut_power(2);
+        assert!(
+            until(&mut world, SECOND * 60, |world| !places(world).is_empty()),
+            "step {step}"
+        );
+        assert!(writes(&world, places(&world)[0]).starts_with(&before));
+    }
+}

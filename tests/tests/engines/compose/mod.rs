@@ -15,6 +15,7 @@ mod mirror;
 mod newest;
 mod operations;
 mod recovery;
+mod standbys;
 mod upgrade;
 
 use std::time::Duration;

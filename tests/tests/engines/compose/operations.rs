@@ -55,10 +55,12 @@ fn each_operation_finishes_without_its_client() {
     app.kill_at(1, "shoal snapshot restore $(cat id)", "Stopping service");
     app.soon_has("1: 0 1");
     app.soon("c -p alone ps -q | wc -l", "2");
+    // A machine with a standby may have all data before the move begins.
+    let to = app.sh("shoal volume ls | grep -q '^alone.*m2 (' && echo m3 || echo m2");
     app.sh("c -p alone exec db dd if=/dev/urandom of=/data/1 bs=1M count=8");
     app.kill_at(
         1,
-        "shoal volume move --limit 10k alone_db 1 m2",
+        &format!("shoal volume move --limit 10k alone_db 1 {to}"),
         "alone_db.1",
     );
     app.soon_on(3, "shoal app cancel alone", "alone");
@@ -68,12 +70,12 @@ fn each_operation_finishes_without_its_client() {
     );
     app.kill_at(
         1,
-        "shoal volume move --limit 1m alone_db 1 m2",
+        &format!("shoal volume move --limit 1m alone_db 1 {to}"),
         "alone_db.1",
     );
     assert_eq!(
         app.sh("shoal app watch alone | tail -n 1"),
-        "The data of alone is on m2"
+        format!("The data of alone is on {to}")
     );
     app.soon_has("1: 0 1");
     app.kill_at(1, "shoal compose -p alone stop", "Stopping service");
@@ -129,6 +131,7 @@ fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() 
     assert_eq!(app.sh("shoal app watch old"), "The undo of old is done");
 
     lab.run(&["boot", "2"]).ok();
+    lab.run(&["mend", "2"]).ok();
     app.soon("shoal node ls | grep -c Ready", "3");
     app.sh("shoal snapshot create old");
     lab.run(&["kill", "1"]).ok();
@@ -143,4 +146,8 @@ fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() 
         "timeout 20 shoal compose -p old exec db busybox ls /data",
         "1",
     );
+    lab.run(&["boot", "1"]).ok();
+    lab.run(&["mend", "1"]).ok();
+    app.soon("shoal volume ls | grep -c '^old_data *m1 .*outdated'", "1");
+    app.sh("shoal volume move old_db 1 m1");
 }

@@ -138,7 +138,16 @@ impl Orphan {
             jobs.cancel(out, ticket);
         }
         if self.job.is_some() {
-            return self.finish(known, out, jobs, slot);
+            let failures = self.failed.len();
+            let is_done = self.finish(known, out, jobs, slot);
+            // If one copy is bad, the next may be good.
+            if self.failed.len() > failures
+                && usable(assessment).any(|copy| !self.failed.contains(&copy.record.snapshot))
+            {
+                self.not_before = now + PACE;
+                jobs.is_due(self.not_before, now);
+            }
+            return is_done;
         }
         self.leases.clear();
         if let Home::Silent { missed_for, .. } = situation.home

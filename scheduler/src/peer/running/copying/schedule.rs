@@ -20,8 +20,8 @@ pub(super) struct Schedule {
     setup_since: Option<Duration>,
     /// Whether a user waits for a round.
     pub(super) is_wanted: bool,
-    /// A moving average of the pauses. One slow pause should not leave the data without copies for long.
-    pause: Duration,
+    /// The last two pauses. The shorter one counts, so that one slow pause does not thin out the next rounds.
+    pauses: [Duration; 2],
     /// The snapshots of the last round that are not in the registry yet. Another round would make them again.
     unrecorded: Vec<String>,
     ended_at: Duration,
@@ -44,7 +44,7 @@ impl Schedule {
     }
 
     pub(super) fn note_pause(&mut self, pause: Duration) {
-        self.pause = (self.pause + pause) / 2;
+        self.pauses = [self.pauses[1], pause];
     }
 
     pub(super) fn begin(&mut self, is_first: bool, now: Duration) {
@@ -66,7 +66,9 @@ impl Schedule {
 
     /// The time between two rounds: `every`, or the multiple of it with which pauses take at most `percent` of the time.
     pub(super) fn interval(&self, every: Duration, percent: Option<u32>) -> Duration {
-        let least = percent.map_or(Duration::ZERO, |percent| self.pause * 100 / percent);
+        let least = percent.map_or(Duration::ZERO, |percent| {
+            self.pauses[0].min(self.pauses[1]) * 100 / percent
+        });
         let factor = least.as_millis().div_ceil(every.as_millis().max(1)).max(1);
         every.saturating_mul(factor.try_into().unwrap_or(u32::MAX))
     }

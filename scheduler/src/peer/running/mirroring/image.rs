@@ -222,7 +222,9 @@ impl Image {
         if self.claiming.is_over(known, proposal.stamp.term) {
             return Some(Duty::Abort);
         }
-        self.claiming.store(known, out, name, proposal);
+        if !self.status.is_opening {
+            self.claiming.store(known, out, name, proposal);
+        }
         if self.is_home || self.is_taking_over || self.is_donor {
             self.want_leases(known, name);
         }

@@ -5,8 +5,10 @@ use shoal_runtime::docker::SINGLE_FILE;
 use shoal_scheduler::volume::CopyFailure;
 use tokio::sync::mpsc;
 
-use super::restic::{Restic, Run};
-use crate::{Shared, Storage, repository};
+use crate::{
+    Shared, Storage, repository,
+    snapshots::restic::{Restic, Run},
+};
 
 /// A piece of a file. After an error, the file is not complete.
 pub(super) type Piece = Result<Vec<u8>, CopyFailure>;
@@ -51,8 +53,10 @@ async fn send(
             let keeper = keeper
                 .parse()
                 .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
-            let (name, id) = repository::split(&snapshot)?;
-            (shared.copies_on(keeper, name)?, id.to_owned())
+            (
+                shared.copies_on(keeper, repository::split(&snapshot)?.0)?,
+                crate::standbys::history::as_snapshot(shared, keeper, &snapshot, None).await?,
+            )
         }
     };
     // A volume may stand for a single file.

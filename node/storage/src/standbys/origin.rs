@@ -5,21 +5,22 @@
 
 use std::{fs, io, path::PathBuf};
 
-use super::restic::{Listed, Restic, Run};
+use super::session::Session;
 use crate::{
     Shared,
     files::{self, Fingerprint},
+    snapshots::restic::{Listed, Restic, Run},
     wire::{self, Request},
 };
 
 const TAG: &str = "files";
 
 /// `files` must be from before the snapshot.
-pub(super) fn tag(files: &Fingerprint) -> Option<String> {
+pub(crate) fn tag(files: &Fingerprint) -> Option<String> {
     Some(format!("{TAG}={}", files.hash?))
 }
 
-pub(super) async fn of_snapshot(restic: Restic<'_>, id: &str) -> Option<u64> {
+pub(crate) async fn of_snapshot(restic: Restic<'_>, id: &str) -> Option<u64> {
     let listed = restic
         .run(Run::of(["snapshots", "--json", "--no-lock", id]))
         .await
@@ -32,7 +33,7 @@ pub(super) async fn of_snapshot(restic: Restic<'_>, id: &str) -> Option<u64> {
         .ok()
 }
 
-fn note_of(shared: &Shared, slot: &str) -> PathBuf {
+pub(crate) fn note_of(shared: &Shared, slot: &str) -> PathBuf {
     shared
         .data_dir
         .join("origins")
@@ -40,7 +41,7 @@ fn note_of(shared: &Shared, slot: &str) -> PathBuf {
 }
 
 /// Notes from which files the data of a slot on this machine descends.
-pub(super) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Result<()> {
+pub(crate) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Result<()> {
     let note = note_of(shared, slot);
     note.parent().map_or(Ok(()), fs::create_dir_all)?;
     fs::write(
@@ -54,7 +55,11 @@ pub(crate) fn noted(shared: &Shared, slot: &str) -> Option<u64> {
 }
 
 /// Whether the present data of a slot is known to descend from exactly the files in these folders.
-pub(super) async fn is_continued(shared: &Shared, slot: &str, folders: Vec<PathBuf>) -> bool {
+pub(super) async fn is_continued(
+    shared: &Shared,
+    slot: &str,
+    volumes: Vec<(String, PathBuf)>,
+) -> bool {
     let home = shared
         .overview
         .borrow()
@@ -76,7 +81,12 @@ pub(super) async fn is_continued(shared: &Shared, slot: &str, folders: Vec<PathB
     else {
         return false;
     };
-    files::blocking(move || Fingerprint::of(&folders))
+    let folders = Vec::from_iter(volumes.iter().map(|(_, folder)| folder.clone()));
+    // A round has another kind of fingerprint than a snapshot.
+    Session::survey(shared, volumes)
         .await
-        .is_ok_and(|own| own.hash == Some(origin))
+        .is_ok_and(|own| own.fingerprint == Some(origin))
+        || files::blocking(move || Fingerprint::of(&folders))
+            .await
+            .is_ok_and(|own| own.hash == Some(origin))
 }

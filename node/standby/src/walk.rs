@@ -1,0 +1,166 @@
+//! Visits all entries of a volume while an app may change them. Folders come before their contents, and the order is always the same.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    fs::{self, File, Metadata},
+    io,
+    os::unix::{
+        ffi::{OsStrExt, OsStringExt},
+        fs::MetadataExt,
+    },
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    Error,
+    entry::{Entry, Kind},
+    folder::{Folder, attributes, if_there},
+};
+
+/// If a volume stands for a single file, its copy is a folder in which the file has this name.
+pub const SINGLE_FILE: &str = ".shoal-file";
+
+/// Files that get a copy.
+#[derive(Clone, Debug)]
+pub struct Volume {
+    name: String,
+    path: PathBuf,
+    hidden: BTreeSet<PathBuf>,
+}
+
+pub(crate) struct Found<'a> {
+    pub(crate) entry: Entry,
+    /// When anything about it has last changed, in seconds since 1970.
+    pub(crate) changed_at: i64,
+    /// Its share of the room on the disk.
+    pub(crate) bytes: u64,
+    pub(crate) device: Option<u64>,
+    /// Its device and inode, if it has several names.
+    pub(crate) shared: Option<(u64, u64)>,
+    /// `None`: only the copy has this folder.
+    at: Option<(&'a Folder, &'a [u8])>,
+}
+
+type Visit<'a> = &'a mut dyn FnMut(Found<'_>) -> Result<(), Error>;
+
+impl<'a> Found<'a> {
+    fn new(path: Vec<u8>, found: &Metadata, at: (&'a Folder, &'a [u8])) -> Self {
+        let names = if found.is_dir() {
+            1
+        } else {
+            found.nlink().max(1)
+        };
+        Self {
+            entry: Entry::of(path, found),
+            changed_at: found.ctime(),
+            device: Some(found.dev()),
+            bytes: found.blocks() * 512 / names,
+            shared: (names > 1).then(|| (found.dev(), found.ino())),
+            at: Some(at),
+        }
+    }
+
+    fn empty_folder(path: Vec<u8>) -> Self {
+        Self {
+            entry: Entry {
+                path,
+                mode: 0o40_755,
+                version: 1,
+                ..Entry::default()
+            },
+            changed_at: 0,
+            device: None,
+            bytes: 0,
+            shared: None,
+            at: None,
+        }
+    }
+
+    /// `None`: it is no regular file, or no longer.
+    pub(crate) fn open(&self) -> io::Result<Option<File>> {
+        self.at.map_or(Ok(None), |(folder, name)| folder.file(name))
+    }
+
+    /// Reads the attributes and the target of a link. Returns false if the entry is gone.
+    pub(crate) fn complete(&mut self) -> io::Result<bool> {
+        let Some(path) = self.at.map(|(folder, name)| folder.join(name)) else {
+            return Ok(true);
+        };
+        if let Kind::Symlink(target) = &mut self.entry.kind {
+            match fs::read_link(&path) {
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        io::ErrorKind::NotFound | io::ErrorKind::InvalidInput
+                    ) =>
+                {
+                    return Ok(false);
+                }
+                read => *target = read?.into_os_string().into_vec(),
+            }
+        }
+        Ok(if_there(attributes(&path))?
+            .map(|all| self.entry.attributes = all)
+            .is_some())
+    }
+}
+
+impl Volume {
+    /// `path`: a folder or a single file. `hidden`: the folders in it, relative to it, that stay empty in the copy.
+    #[must_use]
+    pub const fn new(name: String, path: PathBuf, hidden: BTreeSet<PathBuf>) -> Self {
+        Self { name, path, hidden }
+    }
+
+    /// Whether a path of the copy belongs to this volume, and nothing is there any more.
+    pub(crate) fn has_lost(&self, path: &[u8]) -> bool {
+        let inside = path
+            .strip_prefix(self.name.as_bytes())
+            .and_then(|rest| rest.strip_prefix(b"/"));
+        inside.is_some_and(|inside| {
+            matches!(
+                Folder::open(&self.path).and_then(|top| top.metadata(inside)),
+                Ok(None)
+            )
+        })
+    }
+
+    pub(crate) fn walk(&self, visit: Visit<'_>) -> Result<(), Error> {
+        let (real, name) = (self.path.canonicalize()?, self.name.as_bytes());
+        let (found, in_copy) = (real.metadata()?, |inside: &[u8]| {
+            [name, b"/", inside].concat()
+        });
+        if found.is_file() {
+            let at = (
+                &Folder::open(&real.with_file_name(""))?,
+                real.file_name().unwrap_or_default().as_bytes(),
+            );
+            visit(Found::empty_folder(name.to_vec()))?;
+            return visit(Found::new(in_copy(SINGLE_FILE.as_bytes()), &found, at));
+        }
+        let (top, mut open) = (Folder::open(&real)?, vec![Vec::new()]);
+        visit(Found::new(name.to_vec(), &found, (&top, b".")))?;
+        while let Some(above) = open.pop() {
+            let Some(folder) = top.folder(&above)? else {
+                continue;
+            };
+            let listed = fs::read_dir(folder.join(b".")).and_then(|all| {
+                all.map(|one| one.map(|one| (one.file_name().into_vec(), one)))
+                    .collect()
+            });
+            let mut listed: Vec<(Vec<u8>, fs::DirEntry)> = if_there(listed)?.unwrap_or_default();
+            listed.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+            for (name, item) in listed {
+                let inside = [&above[..], &name].concat();
+                if self.hidden.contains(Path::new(OsStr::from_bytes(&inside))) {
+                    visit(Found::empty_folder(in_copy(&inside)))?;
+                } else if let Some(found) = if_there(item.metadata())? {
+                    visit(Found::new(in_copy(&inside), &found, (&folder, &name)))?;
+                    open.extend(found.is_dir().then(|| [&inside[..], b"/"].concat()));
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,306 @@
+//! An undo that fetches and rewrites only the files that differ, in their place.
+//!
+//! Unlike a whole restore, this is not atomic. The operation keeps the app stopped, and repeats the step until it has ended. A
+//! file that was half written then counts as different again.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    fs::{self, File},
+    io::{self, BufReader, Seek, Write},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use shoal_api_types::jobs::{Purpose, Reverted, partial_name};
+use shoal_host::mount_table::MountTable;
+use shoal_membership::NodeId;
+use shoal_runtime::docker::LocalVolume;
+use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult};
+
+use super::{
+    differences::Differences,
+    restoring::{self, FETCHED},
+    taking,
+};
+use crate::{
+    Shared,
+    files::{self, SPARE_BYTES},
+    repository,
+    reservation::Reservation,
+    rsync,
+    snapshots::restic::{Restic, Run},
+    standbys::{origin, replacing},
+    survey::PARTIAL_LABEL,
+};
+
+/// If less is unchanged, a whole restore costs about the same.
+const UNCHANGED_BYTES_MIN: u64 = 8 << 20;
+/// The file in the partial copy that names an operation and its snapshot of the replaced data. A second attempt must not save
+/// half-written files in its place.
+const SAVED: &str = ".saved";
+const WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// Fetches the differences. With the name of the slot, it also puts them in place.
+pub(crate) async fn revert(
+    shared: &Shared,
+    (keeper, snapshot): (NodeId, &str),
+    volumes: &[SavedVolume],
+    slot: Option<&str>,
+) -> Result<Reverted, CopyFailure> {
+    let (name, id) = repository::split(snapshot)?;
+    let repository = shared.copies_on(keeper, name)?;
+    let restic = Restic(shared, &repository);
+    let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
+    let Some(folders) = plain_folders(shared, volumes)
+        .await
+        .filter(|_| shared.home_of(name) == Some(shared.me()))
+    else {
+        return Ok(Reverted::NeedsWhole);
+    };
+    for name in folders.keys().filter(|_| slot.is_some()) {
+        replacing::check_unused(shared, name, true).await?;
+    }
+    let Some(found) = compare(restic, id, folders.clone())
+        .await?
+        .filter(|found| found.unchanged_bytes >= UNCHANGED_BYTES_MIN)
+    else {
+        return Ok(Reverted::NeedsWhole);
+    };
+    let Some(partial) = fetch(restic, id, volumes, &found).await? else {
+        return Ok(Reverted::NeedsWhole);
+    };
+    let Some(slot) = slot else {
+        return Ok(Reverted::Fetched);
+    };
+    let note = partial.data.join(SAVED);
+    let aside = match fs::read_to_string(&note)
+        .ok()
+        .and_then(|text| serde_json::from_str(&text).ok())
+    {
+        Some((of, aside)) if Some(of) == operation_on(shared, slot) => aside,
+        _ => set_aside(shared, name, slot, volumes).await?,
+    };
+    fs::write(
+        &note,
+        serde_json::json!((operation_on(shared, slot), &aside)).to_string(),
+    )
+    .and_then(|()| File::open(&note)?.sync_all())
+    .map_err(|error| shared.file_failure(slot, &error))?;
+    let _still =
+        Reservation::of(shared, &Vec::from_iter(folders.keys().cloned()), WAIT_MAX).await?;
+    origin::note(shared, slot, None).map_err(|error| shared.file_failure(slot, &error))?;
+    rewrite(&partial.data, folders, found)
+        .await
+        .map_err(|error| shared.file_failure(slot, &error))?;
+    // If it stays, `volume ls` shows it.
+    let _ = shared.engine.remove_volume(&partial.name).await;
+    Ok(Reverted::Placed(aside))
+}
+
+/// The id of the operation that replaces the data of a slot.
+fn operation_on(shared: &Shared, slot: &str) -> Option<u32> {
+    shared
+        .apps()
+        .values()
+        .flat_map(|app| &app.operation)
+        .find(|one| one.parts.iter().any(|part| part.slot() == slot))
+        .map(|one| one.id)
+}
+
+/// `None`: a volume is missing, mirrored or a single file, or has a mount in it.
+async fn plain_folders(
+    shared: &Shared,
+    volumes: &[SavedVolume],
+) -> Option<BTreeMap<String, PathBuf>> {
+    let (mounts, mut all) = (MountTable::read().ok()?, BTreeMap::new());
+    for name in volumes.iter().map(|one| &one.volume.name) {
+        let found = shared
+            .existing(name)
+            .await
+            .ok()
+            .filter(|one| !one.is_mirrored() && !shared.has_replica_of(name))?;
+        all.insert(
+            name.clone(),
+            found
+                .contents()
+                .canonicalize()
+                .ok()
+                .filter(|path| path.is_dir() && mounts.inside(path).next().is_none())?,
+        );
+    }
+    Some(all)
+}
+
+async fn compare(
+    restic: Restic<'_>,
+    id: &str,
+    folders: BTreeMap<String, PathBuf>,
+) -> Result<Option<Differences>, CopyFailure> {
+    let ((pieces, mut received), scratch) = (
+        tokio::sync::mpsc::channel::<Result<Vec<u8>, _>>(4),
+        restic.0.scratch_folder(),
+    );
+    let listing = async move {
+        restic
+            .run(Run {
+                output: Some(&pieces),
+                ..Run::of(["ls", "--json", "--no-lock", id])
+            })
+            .await
+    };
+    let comparing = files::blocking(move || {
+        let mut list = tempfile::tempfile_in(scratch?)?;
+        while let Some(Ok(piece)) = received.blocking_recv() {
+            list.write_all(&piece)?;
+        }
+        list.rewind()?;
+        Ok(Differences::of(BufReader::new(list), &folders))
+    });
+    let (listed, found) = tokio::join!(listing, comparing);
+    listed.map(|_| found.ok().flatten())
+}
+
+fn pattern_of(path: &Path) -> String {
+    let escaped = |one: char| {
+        r"\*?["
+            .contains(one)
+            .then_some('\\')
+            .into_iter()
+            .chain([one])
+    };
+    format!(
+        "--include=/{}",
+        String::from_iter(path.to_string_lossy().chars().flat_map(escaped))
+    )
+}
+
+/// Restores the changed paths into a partial copy, apart from the files that an earlier call has left there.
+async fn fetch(
+    restic: Restic<'_>,
+    id: &str,
+    volumes: &[SavedVolume],
+    found: &Differences,
+) -> Result<Option<LocalVolume>, CopyFailure> {
+    let (shared, name, label) = (
+        restic.0,
+        partial_name(volumes),
+        format!("differences of {id}"),
+    );
+    let is_continued = restoring::fetched(shared, volumes).await? == Some(label.clone());
+    if !is_continued {
+        // This fails if no earlier attempt has left files.
+        let _ = shared.engine.remove_volume(&name).await;
+    }
+    let labels = HashMap::from_iter(
+        volumes
+            .first()
+            .map(|one| (PARTIAL_LABEL.to_owned(), one.volume.service.clone())),
+    );
+    let partial = shared
+        .engine
+        .create_volume(&name, labels)
+        .await
+        .map_err(|refusal| shared.engine_failure(refusal))?;
+    let (failure, note, top) = (
+        |error| shared.file_failure(&name, &error),
+        partial.data.join(FETCHED),
+        partial.data.clone(),
+    );
+    if !is_continued
+        && (!files::is_empty(&top).map_err(failure)?
+            || files::free_bytes(&top).map_err(failure)? < found.changed_bytes + SPARE_BYTES)
+    {
+        return Ok(None);
+    }
+    let missing = BTreeSet::from_iter(found.changed.iter().filter(|path| {
+        !top.join(path)
+            .symlink_metadata()
+            .is_ok_and(|own| !own.is_dir())
+    }));
+    fs::write(&note, "")
+        .and_then(|()| File::open(&note)?.sync_all())
+        .map_err(failure)?;
+    if !missing.is_empty() {
+        let mut run = Run::of([
+            "restore",
+            "--verify",
+            "--no-lock",
+            "--quiet",
+            "--target",
+            &top.display().to_string(),
+            id,
+        ]);
+        run.arguments
+            .extend(missing.iter().map(|path| pattern_of(path)));
+        let _turn = shared.budget.urgent().await;
+        restic.run(run).await?;
+    }
+    if missing
+        .iter()
+        .any(|path| top.join(path).symlink_metadata().is_err())
+    {
+        return Ok(None);
+    }
+    files::blocking(move || files::flush(&top).and_then(|()| fs::write(note, label)))
+        .await
+        .map_err(failure)?;
+    Ok(Some(partial))
+}
+
+/// In the keepers' history, the present data costs only what has changed since their last snapshot.
+async fn set_aside(
+    shared: &Shared,
+    repository: &str,
+    slot: &str,
+    volumes: &[SavedVolume],
+) -> SnapshotResult {
+    if shared.uses_standbys() {
+        let copies = taking::next_copies(
+            shared,
+            crate::standbys::slot_of(repository),
+            Some(Purpose::SetAside),
+            None,
+        )
+        .await;
+        if let Some(snapshot) = copies
+            .into_iter()
+            .flatten()
+            .find_map(|(_, result)| result.ok()?)
+        {
+            return Ok(Some(snapshot));
+        }
+    }
+    replacing::set_aside(shared, slot, volumes, true).await
+}
+
+async fn rewrite(
+    fetched: &Path,
+    folders: BTreeMap<String, PathBuf>,
+    Differences { surplus, times, .. }: Differences,
+) -> io::Result<()> {
+    let mut restored = BTreeMap::from_iter(times);
+    let restored = files::blocking(move || {
+        for path in surplus {
+            let above = path.with_file_name("");
+            restored
+                .entry(above.clone())
+                .or_insert(above.metadata()?.modified()?);
+            if path.symlink_metadata()?.is_dir() {
+                fs::remove_dir_all(path)
+            } else {
+                fs::remove_file(path)
+            }?;
+        }
+        restored
+            .into_iter()
+            .try_for_each(|(folder, time)| File::open(folder)?.set_modified(time))
+    });
+    restored.await?;
+    for (name, folder) in folders {
+        if fetched.join(&name).exists() {
+            rsync::overwrite(&fetched.join(name), &folder).await?;
+        }
+        files::blocking(move || files::flush(&folder)).await?;
+    }
+    Ok(())
+}

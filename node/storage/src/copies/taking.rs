@@ -1,0 +1,348 @@
+//! Makes the copies of a slot for several keepers.
+
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+
+use shoal_api_types::jobs::Purpose;
+use shoal_membership::NodeId;
+use shoal_scheduler::{
+    recovery::Finding,
+    spec::Copies,
+    view::{ClusterView, NodeStatus},
+    volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
+};
+use tokio::{sync::oneshot, time::timeout};
+
+use crate::{
+    Shared,
+    care::Care,
+    locked,
+    snapshots::pausing::ReservedVolumes,
+    standbys::{history, replacing, session::Session},
+    wire,
+};
+
+/// How long a copy waits while a backup reads the same volumes.
+const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// While new data gets more files, its first copy waits for at most this time.
+const SETUP_WAIT_MAX: Duration = Duration::from_secs(30);
+/// Once one keeper has a snapshot, a user waits this long for the next. A backup may be reading its standby.
+const SLOWER_KEEPER_MAX: Duration = Duration::from_secs(60);
+/// How long the peer may take to begin a round, if no other one is under way.
+const BEGIN_TIME_MAX: Duration = Duration::from_secs(10);
+/// How long a first copy that has lost all its keepers waits for one of them.
+const KEEPER_RETURN_MAX: Duration = Duration::from_secs(30);
+/// Data counts as new for this long.
+const NEW_FOR: Duration = Duration::from_secs(120);
+/// After this time, the fingerprint of files that no longer change is certain.
+const SETTLE: Duration = Duration::from_secs(3);
+
+/// A snapshot that has paused its tasks for as long as it may, and has failed. After two of them, the next would probably do the same.
+/// So there is none for a while, unless a user allows a longer pause.
+#[derive(Clone)]
+pub(crate) struct LongPause {
+    failure: CopyFailure,
+    pause_max: Duration,
+    at: Instant,
+    /// This doubles with each failure.
+    wait: Duration,
+}
+
+impl LongPause {
+    const WAIT_MIN: Duration = Duration::from_secs(600);
+    const WAIT_MAX: Duration = Duration::from_secs(6 * 3_600);
+}
+
+/// A user's request that the next copies of a slot fulfil.
+pub(crate) struct Waiting {
+    /// `None`: the copies need no snapshots.
+    purpose: Option<Purpose>,
+    seat: Option<wire::Seat>,
+    reply: oneshot::Sender<Vec<(NodeId, SnapshotResult)>>,
+}
+
+/// Asks the peer for a round of copies. `None`: it makes none, for example because no keeper is up.
+pub(crate) async fn next_copies(
+    shared: &Shared,
+    slot: &str,
+    purpose: Option<Purpose>,
+    seat: Option<wire::Seat>,
+) -> Option<Vec<(NodeId, SnapshotResult)>> {
+    let (reply, mut results) = oneshot::channel();
+    locked(&shared.requests).insert(
+        slot.to_owned(),
+        Waiting {
+            purpose,
+            seat,
+            reply,
+        },
+    );
+    shared.tell(Finding::CopyWanted(slot.to_owned())).await;
+    loop {
+        let was_idle = locked(&shared.copies).is_empty();
+        match timeout(BEGIN_TIME_MAX, &mut results).await {
+            Ok(results) => return results.ok(),
+            Err(_) if was_idle && locked(&shared.requests).remove(slot).is_some() => {
+                return None;
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+/// `jobs` differ only in their keepers, and are not empty.
+pub(super) async fn take(
+    shared: &Shared,
+    jobs: &[SnapshotJob],
+    settings: &Copies,
+) -> Vec<SnapshotResult> {
+    let slot = &jobs[0].slot;
+    let last = locked(&shared.long_pauses).get(slot).cloned();
+    let request = locked(&shared.requests)
+        .remove(slot)
+        .filter(|one| !one.reply.is_closed());
+    let last = last.filter(|last| last.pause_max == settings.pause_max && request.is_none());
+    let resting = last.as_ref().filter(|last| last.at.elapsed() < last.wait);
+    let (settings, rests) = match resting {
+        // The dump must be copied all the same.
+        Some(_) if settings.before.is_some() => (
+            &Copies {
+                pause_max: Duration::ZERO,
+                ..settings.clone()
+            },
+            true,
+        ),
+        Some(last) => return vec![Err(last.failure.clone()); jobs.len()],
+        None => (settings, false),
+    };
+    let (taken, pause) = match reserve(shared, &jobs[0]).await {
+        Ok(mut subject) => {
+            subject.seat = request.as_ref().and_then(|one| one.seat.clone());
+            let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
+            (taken, *locked(&subject.paused_for))
+        }
+        Err(failure) => (Err(failure), Duration::ZERO),
+    };
+    let results = taken.unwrap_or_else(|failure| vec![Err(failure); jobs.len()]);
+    tracing::debug!(%slot, ?pause, "a round of copies has ended");
+    shared.tell(Finding::Paused(slot.clone(), pause)).await;
+    if let Some(request) = request {
+        reply(shared, request, jobs, results.clone()).await;
+    }
+    let mut failures = results.iter().filter_map(|result| result.as_ref().err());
+    if failures.clone().any(may_be_of_disk) {
+        let names = jobs[0].volumes.iter().map(|one| one.volume.name.clone());
+        crate::watching::look_for_bad_files(shared, names.collect()).await;
+    }
+    if let Some(failure) = failures
+        .next()
+        .filter(|_| !pause.is_zero() && pause >= settings.pause_max)
+    {
+        let wait = last.map_or(Duration::ZERO, |last| {
+            (last.wait * 2).clamp(LongPause::WAIT_MIN, LongPause::WAIT_MAX)
+        });
+        let pause = LongPause {
+            failure: failure.clone(),
+            pause_max: settings.pause_max,
+            at: Instant::now(),
+            wait,
+        };
+        locked(&shared.long_pauses).insert(slot.clone(), pause);
+    } else if !rests && results.iter().any(Result::is_ok) {
+        locked(&shared.long_pauses).remove(slot);
+    }
+    results
+}
+
+/// restic and rsync report errors only as text.
+fn may_be_of_disk(failure: &CopyFailure) -> bool {
+    let reason = failure.reason.to_lowercase();
+    [
+        "input/output error",
+        "structure needs cleaning",
+        "bad message",
+    ]
+    .iter()
+    .any(|words| reason.contains(words))
+}
+
+/// Reserves the volumes of a job.
+async fn reserve<'a>(
+    shared: &'a Shared,
+    job: &SnapshotJob,
+) -> Result<ReservedVolumes<'a>, CopyFailure> {
+    let mut names = Vec::new();
+    for one in &job.volumes {
+        match shared.volume(&one.volume.name).await {
+            Ok(None) if one.is_former => continue,
+            Ok(Some(found)) if one.is_former && !found.contents().exists() => continue,
+            Ok(Some(found)) => replacing::note_copied(&found.data),
+            _ => {}
+        }
+        names.push(one.volume.name.clone());
+    }
+    ReservedVolumes::reserve(shared, &names, WAIT_MAX).await
+}
+
+/// Waits until a set-up that no health check tells of seems over.
+async fn await_setup(subject: &ReservedVolumes<'_>, job: &SnapshotJob) -> Result<(), CopyFailure> {
+    let is_new = |one: &shoal_scheduler::volume::SavedVolume| {
+        shoal_host::wall_time::now().abs_diff(Duration::from_millis(one.volume.first_used_at))
+            < NEW_FOR
+    };
+    let is_first = matches!(job.work, SnapshotWork::Take { previous: None, .. })
+        && job.volumes.iter().all(is_new);
+    let (began, mut entries) = (Instant::now(), None);
+    while is_first && began.elapsed() < SETUP_WAIT_MAX {
+        let now = Session::survey(subject.shared, subject.volumes.clone()).await?;
+        if now.fingerprint.is_some() || entries.replace(now.entries) == Some(now.entries) {
+            break;
+        }
+        tokio::time::sleep(SETTLE).await;
+    }
+    Ok(())
+}
+
+fn keeper_of(job: &SnapshotJob) -> Option<NodeId> {
+    match job.work {
+        SnapshotWork::Take { keeper, .. } => Some(keeper),
+        _ => None,
+    }
+}
+
+async fn take_now(
+    subject: &ReservedVolumes<'_>,
+    jobs: &[SnapshotJob],
+    settings: &Copies,
+    request: Option<&Waiting>,
+) -> Result<Vec<SnapshotResult>, CopyFailure> {
+    let (shared, job, care) = (
+        subject.shared,
+        &jobs[0],
+        Care::of(Some(settings.clone()), Duration::ZERO),
+    );
+    let name = format!("{}/{}", shared.current_key(&job.slot).await?, job.slot);
+    if request.is_none() {
+        await_setup(subject, job).await?;
+    }
+    // The parts of a user's snapshot wait for each other.
+    let _turn = match request {
+        Some(_) => None,
+        None => shared.budget.round().await,
+    };
+    let mut done = match shared.uses_standbys() {
+        true => subject.round(&name, jobs, &care, request.is_some()).await?,
+        false => Default::default(),
+    };
+    // After a failure, the peer asks another machine, which would need all the data. A keeper that is back has most of it.
+    let was_interrupted =
+        |node| matches!(done.get(&node), Some(Err(failure)) if failure.is_interruption);
+    let mut again = Vec::from_iter(
+        jobs.iter()
+            .filter(|job| request.is_none() && keeper_of(job).is_some_and(was_interrupted))
+            .cloned(),
+    );
+    let is_up = |view: &ClusterView, job: &SnapshotJob| {
+        keeper_of(job)
+            .and_then(|node| view.nodes.get(&node))
+            .is_some_and(|node| node.status == NodeStatus::Ready)
+    };
+    if again.len() == jobs.len()
+        && jobs
+            .iter()
+            .all(|job| matches!(job.work, SnapshotWork::Take { previous: None, .. }))
+    {
+        let began = Instant::now();
+        loop {
+            // The view may not show the loss yet.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if began.elapsed() > KEEPER_RETURN_MAX
+                || again.iter().any(|job| is_up(&shared.view.borrow(), job))
+            {
+                break;
+            }
+        }
+    }
+    again.retain(|job| is_up(&shared.view.borrow(), job));
+    if !again.is_empty() {
+        done.extend(
+            subject
+                .round(&name, &again, &care, false)
+                .await
+                .unwrap_or_default(),
+        );
+    }
+    let rest = Vec::from_iter(
+        jobs.iter()
+            .filter(|job| keeper_of(job).is_some_and(|node| !done.contains_key(&node)))
+            .cloned(),
+    );
+    if !rest.is_empty() {
+        let _turn = match request {
+            Some(_) => None,
+            None => Some(shared.budget.packed.acquire().await),
+        };
+        let results = super::packed::take(
+            subject,
+            &name,
+            &rest,
+            &care,
+            request.and_then(|one| one.purpose),
+        )
+        .await;
+        done.extend(
+            rest.iter()
+                .filter_map(keeper_of)
+                .zip(results.unwrap_or_else(|failure| vec![Err(failure); rest.len()])),
+        );
+    }
+    shared.update_report(|report| {
+        report.unchanged.remove(&name);
+        report.unchanged.extend(
+            done.values()
+                .all(|result| matches!(result, Ok(None)))
+                .then_some(name),
+        );
+    });
+    Ok(jobs
+        .iter()
+        .filter_map(|job| done.remove(&keeper_of(job)?))
+        .collect())
+}
+
+/// Gives a user the copies of a round, as snapshots if they have a purpose.
+async fn reply(
+    shared: &Shared,
+    request: Waiting,
+    jobs: &[SnapshotJob],
+    results: Vec<SnapshotResult>,
+) {
+    let purpose = request.purpose;
+    let mut answers =
+        FuturesUnordered::from_iter(jobs.iter().filter_map(keeper_of).zip(results).map(
+            |(keeper, result)| async move {
+                (
+                    keeper,
+                    match result {
+                        Ok(Some(copy)) if purpose.is_some() => {
+                            history::as_snapshot(shared, keeper, &copy, purpose)
+                                .await
+                                .map(Some)
+                        }
+                        other => other,
+                    },
+                )
+            },
+        ));
+    let (mut all, mut patience) = (Vec::new(), Duration::MAX);
+    while let Ok(Some(answer)) = timeout(patience, answers.next()).await {
+        if answer.1.is_ok() {
+            patience = SLOWER_KEEPER_MAX;
+        }
+        all.push(answer);
+    }
+    // The user may have gone.
+    let _ = request.reply.send(all);
+}

@@ -1,0 +1,268 @@
+//! Connects the standbys of `node/standby/` to the cluster: a home's rounds, and a keeper's work with its standbys.
+//!
+//! A standby has the name of the repository with its history, and its round has an id like that of a snapshot. So the peer
+//! treats both alike. Older nodes can restore only snapshots, so copies are those until all nodes are upgraded.
+
+pub(crate) mod history;
+pub(crate) mod origin;
+pub(crate) mod promoting;
+pub(crate) mod replacing;
+pub(crate) mod rounds;
+pub(crate) mod serving;
+pub(crate) mod session;
+mod threads;
+pub(crate) mod upkeep;
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::Instant,
+};
+
+use shoal_api_types::repository::Folder;
+use shoal_membership::NodeId;
+use shoal_scheduler::volume::CopyFailure;
+use shoal_standby::{Baseline, Error, Round, Standby};
+use tokio::sync::OwnedMutexGuard;
+use tokio_util::sync::CancellationToken;
+
+use self::threads::Priority;
+use crate::{
+    Shared, locked,
+    other_disk::{STANDBYS, STANDBYS_IN_ENGINE},
+    repository,
+};
+
+/// The level of features with which a node knows standbys.
+const LEVEL: u32 = 6;
+
+#[derive(Default)]
+pub(crate) struct Standbys {
+    held: Mutex<BTreeMap<String, Arc<Held>>>,
+    /// What this node remembers as a home: for each standby and keeper, the baseline and the size of the volumes.
+    baselines: Mutex<BTreeMap<(String, NodeId), (Baseline, u64)>>,
+    /// The rounds that users' restores have chosen, by the names that partial copies would have.
+    pub(crate) chosen: Mutex<BTreeMap<String, String>>,
+}
+
+/// A standby of this machine.
+pub(crate) struct Held {
+    name: String,
+    standby: Standby,
+    /// Who needs both locks takes this one first.
+    index: Arc<tokio::sync::Mutex<()>>,
+    files: Arc<tokio::sync::Mutex<()>>,
+    /// Held by the work that follows a round.
+    tending: tokio::sync::Mutex<()>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// These end the present round, and the readers of the files.
+    session: CancellationToken,
+    readers: CancellationToken,
+    /// The keeper that this machine has asked for its round.
+    expected: Option<NodeId>,
+    /// Since when no home has called.
+    idle_since: Option<Instant>,
+    history_failed_at: Option<Instant>,
+    /// When a round has filled the disk, and the free bytes without that round.
+    ran_full: Option<(Instant, u64)>,
+}
+
+/// Whether a round stands for the copy with this id.
+fn answers(round: &Round, id: &str) -> bool {
+    round.id == id || round.replaces.iter().any(|earlier| earlier == id)
+}
+
+pub(crate) fn slot_of(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or(name)
+}
+
+impl Shared {
+    pub(crate) fn uses_standbys(&self) -> bool {
+        self.view
+            .borrow()
+            .nodes
+            .values()
+            .all(|node| !node.facts.lacks_level(LEVEL))
+    }
+
+    pub(crate) fn knows_standbys(&self, node: NodeId) -> bool {
+        self.view
+            .borrow()
+            .nodes
+            .get(&node)
+            .is_some_and(|node| !node.facts.lacks_level(LEVEL))
+    }
+
+    /// The node that has the data of a standby's slot.
+    pub(crate) fn home_of(&self, name: &str) -> Option<NodeId> {
+        self.overview
+            .borrow()
+            .copied
+            .iter()
+            .find(|one| one.name == slot_of(name))?
+            .home
+            .parse()
+            .ok()
+    }
+
+    pub(crate) async fn standbys_folder(&self) -> Option<PathBuf> {
+        let own = self.data_dir.join(STANDBYS);
+        match own.symlink_metadata().is_ok() || self.engine.mounts().is_none() {
+            true => Some(own),
+            false => Some(
+                self.engine_folder()
+                    .await
+                    .filter(|folder| folder.exists())?
+                    .join(STANDBYS_IN_ENGINE),
+            ),
+        }
+    }
+
+    /// It need not exist on the disk.
+    pub(crate) async fn standby(&self, name: &str) -> Result<Arc<Held>, CopyFailure> {
+        let folder = self.standbys_folder().await.ok_or_else(|| {
+            CopyFailure::interruption(format!(
+                "the container engine of {} does not answer",
+                self.own_name()
+            ))
+        })?;
+        let standby = Standby::at(Folder::Copies(name.to_owned()).path(&folder)?);
+        let new = || {
+            Arc::new(Held {
+                name: name.to_owned(),
+                standby,
+                index: Arc::default(),
+                files: Arc::default(),
+                tending: Default::default(),
+                state: Mutex::default(),
+            })
+        };
+        Ok(locked(&self.standbys.held)
+            .entry(name.to_owned())
+            .or_insert_with(new)
+            .clone())
+    }
+
+    /// Those on the disk.
+    pub(crate) async fn all_standbys(&self) -> Vec<Arc<Held>> {
+        let mut all = Vec::new();
+        for name in self
+            .standbys_folder()
+            .await
+            .as_deref()
+            .map(names_in)
+            .unwrap_or_default()
+        {
+            all.extend(self.standby(&name).await);
+        }
+        all
+    }
+
+    /// The standby that has the round with this name, or a later one.
+    pub(crate) async fn standby_with(&self, snapshot: &str) -> Option<Arc<Held>> {
+        let (name, id) = repository::split(snapshot).ok()?;
+        self.standby(name).await.ok().filter(|held| {
+            held.standby
+                .newest_round()
+                .is_some_and(|round| answers(&round, id))
+        })
+    }
+}
+
+fn names_in(folder: &Path) -> Vec<String> {
+    let of_key = |key: String| {
+        repository::entries(&folder.join(&key))
+            .into_iter()
+            .map(move |slot| format!("{key}/{slot}"))
+    };
+    repository::entries(folder)
+        .into_iter()
+        .flat_map(of_key)
+        .collect()
+}
+
+impl Held {
+    /// Also tells users if the standby is bad.
+    fn failure(&self, shared: &Shared, error: &Error) -> CopyFailure {
+        if matches!(error, Error::NoRoom) {
+            locked(&self.state).ran_full = Some((
+                Instant::now(),
+                crate::files::free_bytes(self.standby.folder()).unwrap_or(0),
+            ));
+        }
+        if self.standby.is_bad() {
+            shared.mark_damaged(&self.name);
+        }
+        CopyFailure::lasting(format!("on {}, {error}", shared.own_name()))
+    }
+
+    /// Does blocking work. It keeps its locks until it has ended, even if nobody waits for it any more.
+    async fn work<L: Send + 'static, T: Send + 'static>(
+        &self,
+        shared: &Shared,
+        (locks, priority): (L, Priority),
+        work: impl FnOnce(&Standby) -> Result<T, Error> + Send + 'static,
+    ) -> Result<(L, T), CopyFailure> {
+        let standby = self.standby.clone();
+        let done = threads::run(priority, move || work(&standby).map(|done| (locks, done))).await;
+        done.map_err(|error| self.failure(shared, &error))
+    }
+
+    /// Ends all other work with it.
+    async fn seize(&self) -> [OwnedMutexGuard<()>; 2] {
+        let mut locking = std::pin::pin!(async {
+            [
+                self.index.clone().lock_owned().await,
+                self.files.clone().lock_owned().await,
+            ]
+        });
+        loop {
+            std::mem::take(&mut locked(&self.state).session).cancel();
+            std::mem::take(&mut locked(&self.state).readers).cancel();
+            if let Ok(locks) =
+                tokio::time::timeout(std::time::Duration::from_secs(1), &mut locking).await
+            {
+                return locks;
+            }
+        }
+    }
+
+    /// Reads the files of the newest round. Further rounds wait in the journal, and a failover ends the reading.
+    async fn read<T, F: Future<Output = Result<T, CopyFailure>>>(
+        &self,
+        shared: &Shared,
+        reading: impl FnOnce(Round) -> F,
+    ) -> Result<T, CopyFailure> {
+        let stop = locked(&self.state).readers.clone();
+        let work = async {
+            let lock = self.files.clone().lock_owned().await;
+            let (_lock, round) = self
+                .work(shared, (lock, Priority::Low), whole_round)
+                .await?;
+            reading(round).await
+        };
+        stop.run_until_cancelled(work).await.unwrap_or_else(|| {
+            Err(CopyFailure::interruption(format!(
+                "{} needs its standby for the app",
+                shared.own_name()
+            )))
+        })
+    }
+}
+
+fn whole_round(standby: &Standby) -> Result<Round, Error> {
+    if standby.is_taken() {
+        return Err(Error::Refused(
+            "the standby has become the app's data".to_owned(),
+        ));
+    }
+    standby.apply()?;
+    standby
+        .check()?
+        .ok_or_else(|| Error::Refused("the standby has no whole round yet".to_owned()))
+}

@@ -1,0 +1,159 @@
+//! Saves the data of this machine that a failover or a restore replaces.
+
+use std::{fs, io, path::Path, time::Duration};
+
+use shoal_api_types::jobs::Purpose;
+use shoal_runtime::docker::{CopyMark, LocalVolume, Mismatch};
+use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
+
+use super::origin;
+use crate::{
+    Shared,
+    care::Care,
+    files, repository,
+    snapshots::{keeping, pausing::ReservedVolumes},
+};
+
+/// The file beside the data of a volume that has had copies.
+const COPIED: &str = "shoal-copied";
+/// How long to wait for other work with the same volumes.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Notes that a volume has the data of a slot with copies. If Shoal has not created the volume, no label says so.
+pub(crate) fn note_copied(data: &Path) {
+    let note = data.with_file_name(COPIED);
+    if !note.exists() {
+        // If the disk is full, the next snapshot tries again.
+        let _ = fs::write(note, "");
+    }
+}
+
+pub(crate) fn mark_of(saved: &SavedVolume) -> CopyMark {
+    CopyMark {
+        service: saved.volume.service.clone(),
+        first_used_at: saved.volume.first_used_at,
+        sent_by: None,
+        is_saved: true,
+    }
+}
+
+pub(crate) async fn check_unused(
+    shared: &Shared,
+    name: &str,
+    counts_readers: bool,
+) -> Result<(), CopyFailure> {
+    let users = shared.engine.users_of(name).await;
+    let users = users.map_err(|refusal| shared.engine_failure(refusal))?;
+    match users.iter().find(|user| user.may_write || counts_readers) {
+        Some(user) => Err(CopyFailure::interruption(format!(
+            "container {} on {} uses volume {name}",
+            user.name,
+            shared.own_name()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Whether a volume has files that may exist nowhere else. A copy that a move has sent counts, because the sender may have
+/// handed the data over. An outdated copy on a move's source counts only if a restore will replace it.
+async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bool> {
+    let contents = volume.contents();
+    if (volume.is_mirrored() && !will_replace) || !contents.exists() {
+        return Ok(false);
+    }
+    let changed_at = files::usage(&contents, Duration::MAX).await?.changed_at;
+    let mark = CopyMark::of(&volume.data);
+    let is_copy = mark
+        .is_some_and(|mark| mark.is_saved || (mark.sent_by.is_none() && !will_replace))
+        && CopyMark::is_newer_than(&volume.data, changed_at);
+    Ok(!is_copy && (contents.is_file() || !files::is_empty(&contents)?))
+}
+
+/// Stores a snapshot of those volumes on this machine that have data of their own, and marks them as copies. Returns that
+/// snapshot. `will_replace`: also count volumes that Shoal has created for another service or not
+/// at all.
+pub(crate) async fn set_aside(
+    shared: &Shared,
+    slot: &str,
+    volumes: &[SavedVolume],
+    will_replace: bool,
+) -> SnapshotResult {
+    let (mut own, mut folders) = (Vec::new(), Vec::new());
+    for saved in volumes.iter().filter(|_| shared.engine.mounts().is_some()) {
+        let name = &saved.volume.name;
+        let found = shared
+            .engine
+            .volume(name)
+            .await
+            .map_err(|refusal| shared.engine_failure(refusal))?;
+        match found.as_ref().and_then(LocalVolume::mismatch) {
+            // The newest writes may be on that disk.
+            Some(mismatch @ Mismatch::Unmounted(_)) => {
+                return Err(CopyFailure::interruption(format!(
+                    "on {}, {mismatch}",
+                    shared.own_name()
+                )));
+            }
+            // If data arrives, this folder is kept under another name.
+            Some(_) => continue,
+            None => {}
+        }
+        folders.extend(found.as_ref().map(|one| (name.clone(), one.contents())));
+        let found = found.filter(|found| {
+            will_replace
+                || found.labels.contains_key(SERVICE_LABEL)
+                || found.data.with_file_name(COPIED).exists()
+                || CopyMark::of(&found.data).is_some()
+        });
+        if let Some(found) = found
+            && has_own_data(&found, will_replace)
+                .await
+                .map_err(|error| shared.file_failure(name, &error))?
+        {
+            check_unused(shared, name, false).await?;
+            own.push((found, mark_of(saved)));
+        }
+    }
+    if own.is_empty() {
+        return Ok(None);
+    }
+    let (mut aside, began) = (None, shoal_host::wall_time::now());
+    if will_replace || !origin::is_continued(shared, slot, folders).await {
+        let name = format!("{}/{slot}", shared.current_key(slot).await?);
+        let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();
+        // In the repository with the slot's history, the data costs only its differences.
+        let (_turn, tags) = (
+            shared.budget.urgent().await,
+            [keeping::tag_of(Purpose::SetAside)],
+        );
+        let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+        let id = subject
+            .capture_at_home(&name, &Care::of(None, Duration::ZERO), &tags)
+            .await?;
+        aside = Some(format!("{name}/{id}"));
+    }
+    for (found, mark) in own {
+        CopyMark::note_snapshot(&found.data, aside.as_deref())
+            .and_then(|()| mark.put_as_of(&found.data, began))
+            .map_err(|error| shared.file_failure(&found.name, &error))?;
+    }
+    Ok(aside)
+}
+
+/// The snapshot in which the data of these volumes was set aside, unless a task has used them since, or a user has deleted it.
+pub(crate) async fn still_aside(shared: &Shared, volumes: &[SavedVolume]) -> Option<String> {
+    let mut found = Vec::new();
+    for one in volumes {
+        found.extend(shared.volume(&one.volume.name).await.ok().flatten());
+    }
+    found
+        .iter()
+        .filter_map(|one| CopyMark::snapshot_of(&one.data))
+        .find(|snapshot| {
+            repository::split(snapshot).is_ok_and(|(name, id)| {
+                repository::ids_in(&shared.copies_folder().join(name))
+                    .iter()
+                    .any(|kept| kept == id)
+            })
+        })
+}

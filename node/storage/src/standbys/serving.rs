@@ -1,0 +1,210 @@
+//! A keeper takes a round.
+
+use std::{sync::Arc, time::Duration};
+
+use shoal_membership::NodeId;
+use shoal_net::{RecvStream, SendStream};
+use shoal_scheduler::volume::CopyFailure;
+use shoal_standby::{Error, Keeper, Standby};
+use tokio::{
+    sync::OwnedMutexGuard,
+    time::{sleep, timeout},
+};
+
+use super::{
+    Held, history,
+    threads::{self, Priority},
+    upkeep,
+};
+use crate::{
+    Shared,
+    files::{self, SPARE_BYTES},
+    locked,
+    snapshots::keeping,
+    wire::{self, RoundOffer, Welcome},
+};
+
+/// The home's other keepers wait meanwhile. A longer preparation goes on for the next round.
+const PREPARATION_MAX: Duration = Duration::from_secs(20);
+/// After a round has filled the disk, the home sends snapshots for this long, unless room is freed.
+const FULL_FOR: Duration = Duration::from_secs(6 * 3_600);
+/// The news of a new home may come after its call.
+const NEWS_TIME_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+struct Serving {
+    shared: Arc<Shared>,
+    held: Arc<Held>,
+    from: NodeId,
+}
+
+impl Keeper for Serving {
+    /// A home that has not heard of a failover must not overwrite the rounds of its successor.
+    fn check_sender(&self) -> Result<(), Error> {
+        let expected = locked(&self.held.state).expected;
+        let is_allowed =
+            [expected, self.shared.home_of(&self.held.name)].contains(&Some(self.from));
+        is_allowed.then_some(()).ok_or_else(|| {
+            Error::Refused("the data is known to belong to another machine".to_owned())
+        })
+    }
+
+    fn apply(&self) -> Result<(), Error> {
+        self.held
+            .files
+            .try_lock()
+            .map_or(Ok(()), |_lock| self.held.standby.apply())
+    }
+}
+
+pub(crate) async fn serve(
+    shared: &Arc<Shared>,
+    from: NodeId,
+    offer: RoundOffer,
+    mut send: SendStream,
+    recv: RecvStream,
+) {
+    let stop = shared.stop.child_token();
+    let preparing = async {
+        let serving = Serving {
+            shared: shared.clone(),
+            held: shared.standby(&offer.name).await?,
+            from,
+        };
+        let _ = timeout(NEWS_TIME_MAX, async {
+            while serving.check_sender().is_err() {
+                sleep(Duration::from_millis(100)).await;
+            }
+        })
+        .await;
+        serving.check_sender().map_err(|error| {
+            CopyFailure::interruption(format!("on {}, {error}", shared.own_name()))
+        })?;
+        std::mem::replace(&mut locked(&serving.held.state).session, stop.clone()).cancel();
+
+        let prepared = timeout(PREPARATION_MAX, async {
+            let lock = serving.held.index.clone().lock_owned().await;
+            tokio::spawn(serving.clone().prepare(offer, lock))
+                .await
+                .ok()
+        });
+        let busy = || {
+            CopyFailure::interruption(format!(
+                "{} is still reading its standby",
+                shared.own_name()
+            ))
+        };
+        Ok(prepared
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(busy)??
+            .map(|lock| (serving, lock)))
+    };
+    let prepared: Result<_, CopyFailure> = preparing.await;
+    let welcome = prepared.as_ref().map_err(Clone::clone).map(|ready| {
+        ready.as_ref().map_or(Welcome::NoRoom, |(serving, _)| {
+            Welcome::Ready(serving.held.standby.newest_round())
+        })
+    });
+    wire::answer(&mut send, &welcome).await;
+    let Ok(Some((serving, lock))) = prepared else {
+        return;
+    };
+    locked(&serving.held.state).idle_since = None;
+    // A home that compares a large file is silent for long.
+    let (held, (mut input, mut output)) = (
+        serving.held.clone(),
+        threads::blocking((recv, send), &stop, Arc::new(Duration::MAX.into())),
+    );
+    match held
+        .work(shared, (lock, Priority::Low), move |standby| {
+            standby.receive(&mut input, &mut output, &serving)
+        })
+        .await
+        .map(drop)
+    {
+        Ok(()) => {
+            drop(tokio::spawn(shared.stop.clone().run_until_cancelled_owned(
+                upkeep::after_round(shared.clone(), held),
+            )))
+        }
+        Err(failure) => {
+            tracing::warn!(standby = %held.name, error = %failure.reason, "can't take a round of copies")
+        }
+    }
+}
+
+impl Serving {
+    /// `None`: there is no room.
+    async fn prepare(
+        self,
+        offer: RoundOffer,
+        index: OwnedMutexGuard<()>,
+    ) -> Result<Option<OwnedMutexGuard<()>>, CopyFailure> {
+        let Self { shared, held, from } = &self;
+        crate::other_disk::check(shared)?;
+        let round = held
+            .standby
+            .newest_round()
+            .filter(|_| !held.standby.is_taken());
+        if !self
+            .has_room(offer.bytes, round.as_ref().map_or(0, |round| round.bytes))
+            .await
+        {
+            return Ok(None);
+        }
+        // The new data may not descend from this round, which may exist nowhere else.
+        if let Some(round) = round.filter(|round| {
+            round.data != offer.data
+                || (round.home != from.to_string() && round.number != offer.continues)
+        }) && !held.standby.is_bad()
+            && let Err(failure) =
+                history::archive(shared, held, None, None, history::Turn::Urgent).await
+        {
+            // An earlier home of the same data sets its files aside when it returns.
+            if round.data != offer.data {
+                return Err(CopyFailure::lasting(format!(
+                    "the standby has earlier data, which can't go into the history: {}. To delete it: shoal snapshot rm {}",
+                    failure.reason, round.id
+                )));
+            }
+            tracing::warn!(standby = %held.name, error = %failure.reason, "can't keep the last round of an earlier home in the history");
+        }
+        if held.standby.is_ready() {
+            let keeper = self.clone();
+            return Ok(Some(
+                held.work(shared, (index, Priority::Low), move |_| keeper.apply())
+                    .await?
+                    .0,
+            ));
+        }
+        let locks = (index, held.files.clone().lock_owned().await);
+        Ok(Some(
+            held.work(shared, (locks, Priority::Low), Standby::prepare)
+                .await?
+                .0
+                .0,
+        ))
+    }
+
+    /// `had`: the size of its last round.
+    async fn has_room(&self, bytes: u64, had: u64) -> bool {
+        let folder = self.held.standby.folder();
+        let free = folder
+            .ancestors()
+            .find_map(|path| files::free_bytes(path).ok())
+            .unwrap_or(0);
+        let fits = |had: u64| free >= bytes.saturating_sub(had).saturating_add(SPARE_BYTES);
+        // The journal needs room for all changes of a round, which only an attempt shows.
+        let has_failed = locked(&self.held.state)
+            .ran_full
+            .is_some_and(|(at, then)| at.elapsed() < FULL_FOR && free < then + SPARE_BYTES);
+        !has_failed
+            && keeping::free_bytes(&self.shared) >= SPARE_BYTES
+            && (fits(had)
+                || files::usage(folder, Duration::MAX)
+                    .await
+                    .is_ok_and(|usage| fits(usage.bytes)))
+    }
+}
