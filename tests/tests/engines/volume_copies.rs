@@ -56,13 +56,14 @@ fn snapshot_of(lab: &Lab, service: &str) -> [String; 3] {
             lab,
             2,
             &format!(
-                "snapshot ls {service} --format {{{{.ID}}}},{{{{.Node}}}},{{{{.Repository}}}}"
+                "snapshot ls {service} --format {{{{.ID}}}},{{{{.Node}}}},{{{{.Repository}}}},{{{{.Kind}}}}"
             ),
         );
         let last = said
             .checked()?
             .lines()
-            .last()
+            .filter_map(|line| line.strip_suffix(",copy"))
+            .next_back()
             .unwrap_or_default()
             .replacen(",m", ",", 1);
         let fields: Vec<String> = last.split(',').map(str::to_owned).collect();

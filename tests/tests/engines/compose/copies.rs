@@ -157,8 +157,13 @@ volumes: {named: }");
         "shoal volume ls 2>&1 | grep -c 'replaced data that m1 had'",
         "1",
     );
-    app.sh("shoal volume move safe_db 1 m1");
-    app.soon("cat folder/f file /srv/media/f folder.replaced-1/f file.replaced-1 /srv/media/.shoal-replaced-1/f", "yyyxxold");
+    // Only a folder that somebody has changed since its snapshot is kept.
+    app.sh("echo -n edit >>folder/f; shoal volume move safe_db 1 m1");
+    app.soon("cat folder/f file /srv/media/f folder.replaced-1/f ; ls -d file.replaced-* /srv/media/.shoal-* || true", "yyyxedit");
+    assert_eq!(
+        app.sh("shoal snapshot get $(shoal snapshot ls | awk '/replaced/ {print $1}') db:/media/f"),
+        "old"
+    );
     app.sh("shoal volume move safe_db 1 m2");
     app.soon(&format!("c exec db cat {FILES}"), "yyyyyy");
 }
@@ -206,8 +211,8 @@ fn a_damaged_copy_is_marked_and_made_again_although_its_files_have_not_changed()
             app.sh("shoal snapshot ls worn_db | grep ' m2 .*manual'");
         }
     }
-    app.sh("id=$(shoal snapshot ls worn_db | awk '$3 == \"m2\" {id = $1} END {print id}'); shoal snapshot restore $id");
-    app.soon("cmp data/photo data.replaced-1/photo && echo same", "same");
+    app.sh("cp data/photo .; id=$(shoal snapshot ls worn_db | awk '$3 == \"m2\" {id = $1} END {print id}'); shoal snapshot restore $id");
+    app.soon("cmp data/photo photo && echo same", "same");
     app.sh("c down -v");
 }
 
@@ -223,7 +228,7 @@ for digit in '123456789':
         time.sleep(0.005)";
 
 #[test]
-fn many_files_need_one_pause_for_two_copies_and_no_change_is_missed() {
+fn quiet_files_need_no_pause_and_no_change_among_many_is_missed() {
     let Some(turn) = Turn::take() else { return };
     let app = App::new(
         turn.lab(),
@@ -237,23 +242,22 @@ fn many_files_need_one_pause_for_two_copies_and_no_change_is_missed() {
         app.sh(
             "docker events --since 1h --until 0s -f event=pause -f container=$(c ps -q) | wc -l"
         ),
-        "1"
+        "0"
     );
     app.sh(&format!(r#"rm data/d/1; mv data/d/2 data/two; ln -s "$(printf 'caf\351')" data/link; python3 -c "{MAPPED}""#));
     let newest = "id=$(shoal snapshot ls -q many_db | tail -n 1)";
-    app.soon("cat /var/lib/shoal/mirrors/many_*/mapped", "9");
+    app.soon_on(
+        2,
+        "cat /var/lib/docker/shoal-standbys/*/many_*/files/*/mapped",
+        "9",
+    );
     app.soon(is_current, "1");
-    app.sh(&format!("{newest}; shoal snapshot restore $id"));
-    app.soon(
-        "diff -r --no-dereference data data.replaced-1 && echo same",
-        "same",
-    );
-    let log = app.lab.agent_log(1);
-    assert_eq!(
-        log.lines()
-            .find(|line| line.contains("can't use the shadow") && line.contains("many_")),
-        None
-    );
+    app.sh(&format!(
+        "cp -a data before; {newest}; shoal snapshot restore $id"
+    ));
+    app.soon("diff -r --no-dereference data before && echo same", "same");
+    // Without copies, restic reads a shadow.
+    assert_eq!(app.sh("c up -d --copies 0 >&2; echo 7 >data/mapped; shoal snapshot get $(shoal snapshot create many) db:/data/mapped"), "7");
     app.sh("c down -v");
-    app.soon("ls /var/lib/shoal/mirrors | wc -l", "0");
+    app.soon("ls /var/lib/shoal/shadows | wc -l", "0");
 }

@@ -48,8 +48,8 @@ volumes: {files: }",
         .1);
     app.soon(nodes, "3 m1 Up");
     assert_eq!(
-        app.sh("cat data/sub/log data.replaced-1/sub/log"),
-        "1\n2\n1"
+        app.sh("cat data/sub/log; find . -name '*.replaced-*'"),
+        "1\n2"
     );
 
     let said = app.on(1, "c down; mv data unmounted; c up -d");

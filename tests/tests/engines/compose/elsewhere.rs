@@ -47,10 +47,7 @@ fn an_app_returns_to_its_folder_and_is_upgraded_when_that_is_gone() {
     outdated.refused(&["Nothing was changed"]);
     app.on(1, "c run --rm db true </dev/null")
         .refused(&["Nothing was changed"]);
-    app.soon(
-        "echo $(cat data/row data.replaced-1/row) data*",
-        "b a data data.replaced-1",
-    );
+    app.soon("echo $(cat data/row) data*", "b data");
     app.soon(HOME, "m1");
     app.soon(COPIED, "1");
 
