@@ -101,11 +101,12 @@ fn long_pauses_make_copies_rarer_and_users_are_told() {
         write(&mut world, 0, "data");
         pass(&mut world, SECOND * 9);
     }
-    assert_eq!(count(&world) - before, 4);
+    // The round after the first long pause is still on time.
+    assert_eq!(count(&world) - before, 5);
     assert_warns(&mut world, 2, "copied only every 3m20s");
     find(&mut world, 0, Finding::CopyWanted("db.1".to_owned()));
     pass(&mut world, SECOND * 3);
-    assert_eq!(count(&world) - before, 5);
+    assert_eq!(count(&world) - before, 6);
 }
 
 #[test]

@@ -38,13 +38,17 @@ fn copies_that_could_never_be_restored_get_a_warning() {
         (tied("node.hostname==n2", &[]), "may run only on n2"),
         (tied("node.labels.site==edge", &[]), "no manager"),
         (everywhere, "each manager has a replica"),
-        (spec(DB, &[("before", "dump")]), "without a pause"),
+        (
+            spec(DB, &[("before", "dump"), ("pause", "0s")]),
+            "without a pause",
+        ),
     ] {
         let said = warnings(&mut world, &spec);
         assert!(said.contains(words), "{words}: {said}");
     }
     for spec in [
         tied("node.hostname!=n2", &[]),
+        spec(DB, &[("before", "dump")]),
         tied("node.hostname==n2", &[("restore_after", "never")]),
     ] {
         assert_eq!(warnings(&mut world, &spec), "");
