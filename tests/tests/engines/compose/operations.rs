@@ -132,6 +132,7 @@ fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() 
 
     lab.run(&["boot", "2"]).ok();
     lab.run(&["mend", "2"]).ok();
+    lab.run(&["agent", "2"]).ok();
     app.soon("shoal node ls | grep -c Ready", "3");
     app.sh("shoal snapshot create old");
     lab.run(&["kill", "1"]).ok();
@@ -148,6 +149,7 @@ fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() 
     );
     lab.run(&["boot", "1"]).ok();
     lab.run(&["mend", "1"]).ok();
+    lab.run(&["agent", "1"]).ok();
     app.soon("shoal volume ls | grep -c '^old_data *m1 .*outdated'", "1");
     app.sh("shoal volume move old_db 1 m1");
 }
