@@ -13,6 +13,11 @@ pub(crate) const WINDOW: u64 = BLOCK * WINDOW_BLOCKS as u64;
 pub(crate) const HOLE: u64 = 0;
 pub(crate) static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 
+/// So many of these bytes fit into a window.
+pub(crate) fn within_window(bytes: u64) -> usize {
+    usize::try_from(bytes.min(WINDOW)).unwrap_or(usize::MAX)
+}
+
 pub(crate) fn digests(data: &[u8]) -> Vec<u64> {
     let digest = |block: &[u8]| match block.len() {
         length if *block == ZEROS[..length] => HOLE,
@@ -47,7 +52,7 @@ pub(crate) fn read<'a>(
     window: u64,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
-    let (length, mut done) = (size.saturating_sub(window * WINDOW).min(WINDOW) as usize, 0);
+    let (length, mut done) = (within_window(size.saturating_sub(window * WINDOW)), 0);
     buffer.resize(buffer.len().max(length), 0);
     while done < length {
         match file.read_at(&mut buffer[done..length], window * WINDOW + done as u64)? {

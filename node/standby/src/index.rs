@@ -14,7 +14,7 @@ use redb::{Database, ReadableTable, Table, TableDefinition, WriteTransaction};
 
 use crate::{
     Error,
-    blocks::{self, BLOCK, HOLE, WINDOW, WINDOW_BLOCKS},
+    blocks::{self, BLOCK_BYTES, HOLE, WINDOW, WINDOW_BLOCKS, within_window},
     entry::Entry,
     message::{decode, encode},
 };
@@ -225,7 +225,10 @@ impl Index {
 
     /// The blocks must be in one window.
     pub(crate) fn set_digests(&self, file: u64, offset: u64, new: &[u64]) -> Result<(), Error> {
-        let (window, start) = (offset / WINDOW, (offset % WINDOW / BLOCK) as usize);
+        let (window, start) = (
+            offset / WINDOW,
+            within_window(offset % WINDOW) / BLOCK_BYTES,
+        );
         let before = self.digests(file, window)?;
         let mut all = before.clone();
         all.resize(WINDOW_BLOCKS, HOLE);
@@ -250,7 +253,7 @@ impl Index {
             self.set_digests(
                 file,
                 start,
-                &vec![HOLE; (end.min(bytes.end).saturating_sub(start) / BLOCK) as usize],
+                &vec![HOLE; within_window(end.min(bytes.end).saturating_sub(start)) / BLOCK_BYTES],
             )?;
             bytes.start = end;
         }

@@ -67,7 +67,10 @@ fn write(path: &Path, rng: &mut ChaCha8Rng) -> io::Result<()> {
         let limit = *limits.choose(rng).unwrap();
         rng.random_range(0..limit)
     });
-    let (before, mut data) = (file.metadata()?.modified()?, vec![0; length as usize]);
+    let (before, mut data) = (
+        file.metadata()?.modified()?,
+        vec![0; usize::try_from(length).unwrap()],
+    );
     match rng.random_range(0..7) {
         0 => file.set_len(offset)?,
         1 => rustix::fs::fallocate(
