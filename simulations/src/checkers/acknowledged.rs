@@ -8,7 +8,8 @@
 //! If only a removed member held a write, its machine must keep the write in a file for the machine's owner.
 //!
 //! The rule ignores writes that may be void. A node may have made a write before it heard of its own demotion, so all
-//! writes of nodes that were ever demoted are ignored. If the cluster has demoted nodes, the writes of removed members
+//! writes of nodes that were ever demoted are ignored, as are those of a node whose admission was such a
+//! write. If the cluster has demoted nodes, the writes of removed members
 //! are ignored, too, because perhaps only demoted nodes held them. A demoted node can't endorse such a write, so it
 //! drops the write. A promotion does not bring it back. So a removed member's write is also ignored if each of its
 //! holders was ever demoted, even if all of them are managers again.
@@ -49,7 +50,10 @@ impl Promise {
             !self.holders.is_empty() && holders.all(|holder| was_demoted(&holder));
         let author = &self.actor.node;
         let is_unendorsed = trust.has_demoted() || only_demoted_held_it;
-        was_demoted(author) || (trust.is_revoked(author) && is_unendorsed)
+        // A node may have admitted the author before it heard of its own demotion.
+        let is_refused =
+            trust.key_of(author).is_none() && trust.ever_admitted().keys().any(was_demoted);
+        is_refused || was_demoted(author) || (trust.is_revoked(author) && is_unendorsed)
     }
 
     /// Whether a removed machine has kept the write, or a write that replaced it. Always true for orders about nodes,
