@@ -33,7 +33,7 @@ const SEEDS: [(PlantedBug, u64); 24] = [
     (PlantedBug::VotersAskedDirectlyOnly, 20),
     (PlantedBug::SpareVotesAlone, 9),
     (PlantedBug::WaitingTaskUnnoticed, 0),
-    (PlantedBug::StaleReplicaTakesOver, 6),
+    (PlantedBug::StaleReplicaTakesOver, 105),
     (PlantedBug::ThawsTooEarly, 0),
 ];
 /// The number of seeds that are tried for each bug.
@@ -42,6 +42,9 @@ const TRIED: u64 = 10;
 #[test]
 fn every_known_bug_is_found_by_its_rule() {
     let mut missed = Vec::new();
+    // A replica gets stale only while it is away. Short runs without orders reach that sooner.
+    let only_faults =
+        Vec::from_iter((0..60).map(|step| format!("s{step},m{step},p{step}"))).join(",");
     for known in bugs::CATALOG {
         let seed = SEEDS.iter().find(|(bug, _)| *bug == known.bug);
         let first = seed.expect(known.name).1;
@@ -53,10 +56,11 @@ fn every_known_bug_is_found_by_its_rule() {
         let lies: Lies = lies.parse().unwrap();
         // Some machines behind NATs never hear each other. This bug shows there, even if nothing else happens.
         // The drills before the first act find some other bugs.
-        let mut drawn = Feature::drawn(&Case::of(first));
-        drawn.retain(|one| ![Feature::Breaks, Feature::Projects].contains(one));
         let (acts, features) = match known.bug {
-            PlantedBug::StaleReplicaTakesOver => ("whole", &drawn[..]),
+            PlantedBug::StaleReplicaTakesOver => (
+                only_faults.as_str(),
+                &[Feature::Copies, Feature::Mirror, Feature::Outages][..],
+            ),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
             PlantedBug::ThawsTooEarly => ("", &[Feature::Copies, Feature::Breaks][..]),
             PlantedBug::WaitCountsAlone => (
@@ -85,6 +89,7 @@ fn every_known_bug_is_found_by_its_rule() {
         let mut reports = (first..first + TRIED).map(|seed| {
             let case = Case {
                 script: acts.parse().unwrap(),
+                machines: (known.bug == PlantedBug::StaleReplicaTakesOver).then_some(3),
                 ..Case::of(seed).with(lies.clone())
             };
             bugs::with_planted(Some(known.bug), || fuzz::explore(&case, features).report)
@@ -144,3 +149,6 @@ fn a_bug_does_not_affect_later_runs_without_it() {
         "the bug is still there"
     );
 }
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

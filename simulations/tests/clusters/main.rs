@@ -48,3 +48,6 @@ mod update_faults;
 mod updates;
 mod volume_copies;
 mod volume_moves;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -144,3 +144,6 @@ fn all_tasks(world: &World) -> Vec<(TaskId, bool)> {
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
