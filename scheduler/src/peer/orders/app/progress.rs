@@ -228,7 +228,7 @@ pub(in crate::peer::orders) fn draft_cancel(
         let risk = match operation.kind {
             OperationKind::Update => "the new version would start without a snapshot",
             OperationKind::Undo | OperationKind::Restore => {
-                "its services would start with data that may not suit them"
+                "its services would start with data that may be half restored, or may not suit them"
             }
             OperationKind::Deploy | OperationKind::Down => "some of its services would stay off",
         };

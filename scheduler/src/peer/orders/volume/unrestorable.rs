@@ -78,9 +78,16 @@ let is_of_stack = has_settings && spec.stack().is_some() && spec.stack() == othe
 }
 
 fn lack_of_pause(spec: &ServiceSpec) -> Option<String> {
-    (spec.copies()?.pause_max.is_zero() && is_restored(spec) && spec.served_volume().is_none()).then(|| format!(
-        "the volumes of service {} are copied without a pause, so a database may be restored with inconsistent files, \
+    let copies = spec.copies()?;
+    let risk = match copies.before {
+        Some(_) => "only their dump is consistent, and no copy is restored automatically",
+        None => "a database may be restored with inconsistent files",
+    };
+    (copies.pause_max.is_zero() && is_restored(spec) && spec.served_volume().is_none()).then(|| {
+        format!(
+            "the volumes of service {} are copied without a pause, so {risk}, \
          unless its file system has snapshots. Set `pause`, or restore_after: never",
-        spec.name
-    ))
+            spec.name
+        )
+    })
 }
