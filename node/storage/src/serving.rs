@@ -117,7 +117,7 @@ async fn serve(
     if let Ok(Request::Round(offer)) = request {
         return standbys::serving::serve(shared, from, offer, send, recv).await;
     }
-    let (receiver, gone, send) = (Receiver { shared, from }, send.stopped(), &mut send);
+    let (gone, send) = (send.stopped(), &mut send);
     // Never cancel `Place`, which cleans up after its answer, or `Tidy`, which would leave a lock of restic.
     let may_be_given_up = !matches!(
         request,
@@ -129,175 +129,213 @@ async fn serve(
     let work = async {
         match request {
             Err(failure) => wire::answer(send, &Err::<(), _>(failure)).await,
-            Ok(Request::Offer { volumes, services }) => {
-                let work = async {
-                    wire::answer(send, &receiver.get_ready(&volumes, &services).await).await
-                };
-                shared.turns.replace_earlier(from, work).await;
-            }
-            Ok(Request::Write { volume }) => {
-                shared
-                    .turns
-                    .replace_earlier(from, receiver.write(&volume, send, &mut recv))
-                    .await
-            }
-            Ok(Request::Place { volumes }) => {
-                let work = async {
-                    let placed = receiver.place(&volumes).await;
-                    wire::answer(send, &placed).await;
-                    if placed.is_ok() {
-                        receiver.clean_up(&volumes).await;
-                    }
-                };
-                shared.turns.replace_earlier(from, work).await;
-            }
-            Ok(Request::Survey { names }) => {
-                wire::answer(send, &survey::here(shared, &names).await).await
-            }
-            Ok(Request::Estimate { names, to }) => {
-                wire::answer(send, &survey::estimate(shared, &names, &to).await).await
-            }
-            Ok(Request::Rest {
-                folder,
-                authorization,
-                rate,
-            }) => snapshots::serve(shared, &folder, &authorization, rate, send, &mut recv).await,
-            Ok(Request::Mount { volume }) => {
-                sharing::serve(shared, from, &volume, send, &mut recv).await
-            }
-            Ok(Request::Mirror { image }) => {
-                mirrored::carrying::serve(shared, &image, send, &mut recv).await
-            }
-            Ok(Request::FitsMirror { size }) => {
-                wire::answer(send, &mirrored::fitness::check_here(shared, size).await).await
-            }
-            Ok(Request::Kept { repository }) => {
-                wire::answer(send, &repairing::get_ready(shared, &repository).await).await
-            }
-            Ok(Request::Tidy {
-                repository,
-                needed,
-                is_full,
-            }) => {
-                wire::answer(
-                    send,
-                    &keeping::tidy(shared, &repository, &needed, is_full).await,
-                )
-                .await
-            }
-            Ok(Request::BackUp {
-                repository,
-                volumes: names,
-                care,
-                seat,
-                tag,
-            }) => {
-                wire::answer(
-                    send,
-                    &volumes::back_up_here(shared, &repository, &names, &care, tag, seat).await,
-                )
-                .await
-            }
-            Ok(Request::OpenSecret { secret }) => {
-                wire::answer(send, &secrets::open_here(shared, secret)).await
-            }
-            Ok(Request::SealSecret { secret }) => {
-                wire::answer(send, &secrets::seal_here(shared, secret)).await
-            }
-            Ok(Request::BackUpImage {
-                repository,
-                image,
-                tag,
-            }) => {
-                wire::answer(
-                    send,
-                    &images::back_up_here(shared, &repository, &image, &tag).await,
-                )
-                .await
-            }
-            Ok(Request::Damaged { repository }) => {
-                shared.mark_damaged(&repository);
-                wire::answer(send, &Ok(())).await
-            }
-            Ok(Request::Repaired {
-                repository,
-                snapshot,
-            }) => {
-                wire::answer(
-                    send,
-                    &repairing::finish(shared, &repository, &snapshot).await,
-                )
-                .await
-            }
-            Ok(Request::CreateKey) => wire::answer(send, &shared.create_key(None).await).await,
-            Ok(Request::Job(job)) => {
-                wire::answer(send, &super::doing_jobs::run(job, shared).await).await
-            }
-            Ok(Request::DataJob(job)) => {
-                wire::answer(send, &super::doing_jobs::run_data_job(job, shared).await).await
-            }
-            Ok(Request::Snapshot(wanted)) => {
-                wire::answer(
-                    send,
-                    &crate::requested_snapshots::create_here(shared, wanted).await,
-                )
-                .await
-            }
-            Ok(Request::Meet { seat, stage }) => {
-                wire::answer(send, &shared.meetings.attend(&seat, stage).await).await
-            }
-            Ok(Request::Origin { slot }) => {
-                wire::answer(send, &Ok(standbys::origin::noted(shared, &slot))).await
-            }
-            Ok(Request::Round(_)) => {}
-            Ok(Request::MakeRound { slot }) => {
-                wire::answer(
-                    send,
-                    &Ok(crate::copies::taking::next_copies(shared, &slot, None, None).await),
-                )
-                .await
-            }
-            Ok(Request::PassOn { copy }) => {
-                wire::answer(send, &promoting::pass_on(shared, from, &copy).await).await
-            }
-            Ok(Request::Archive { copy, purpose }) => {
-                wire::answer(
-                    send,
-                    &history::as_snapshot(shared, shared.me(), &copy, purpose).await,
-                )
-                .await
-            }
-            Ok(Request::BackUpStandby {
-                copy,
-                repository,
-                parts,
-            }) => {
-                wire::answer(
-                    send,
-                    &history::back_up(shared, &copy, &repository, &parts).await,
-                )
-                .await
-            }
-            Ok(Request::Promote {
-                copy,
-                volumes,
-                services,
-            }) => {
-                wire::answer(
-                    send,
-                    &receiver.promote(copy.as_deref(), &volumes, &services).await,
-                )
-                .await
-            }
-            Ok(Request::Discard) => {
-                // After an error, the answer fails, too.
-                let _ = tokio::io::copy(&mut recv, &mut tokio::io::sink()).await;
-                wire::answer(send, &Ok(())).await;
-            }
+            Ok(request) => dispatch(shared, from, request, send, &mut recv).await,
         }
     };
     tokio::select! {
         () = work => {}
         _ = gone, if may_be_given_up => {}
+    }
+}
+
+async fn dispatch(
+    shared: &Arc<Shared>,
+    from: NodeId,
+    request: Request,
+    send: &mut SendStream,
+    recv: &mut RecvStream,
+) {
+    match request {
+        Request::Offer { .. }
+        | Request::Write { .. }
+        | Request::Place { .. }
+        | Request::Promote { .. }
+        | Request::Survey { .. }
+        | Request::Estimate { .. }
+        | Request::Discard => serve_move(shared, from, request, send, recv).await,
+        Request::Kept { .. }
+        | Request::Tidy { .. }
+        | Request::Damaged { .. }
+        | Request::Repaired { .. }
+        | Request::Origin { .. }
+        | Request::MakeRound { .. }
+        | Request::PassOn { .. }
+        | Request::Archive { .. }
+        | Request::BackUpStandby { .. } => serve_copies(shared, from, request, send).await,
+        Request::Rest {
+            folder,
+            authorization,
+            rate,
+        } => snapshots::serve(shared, &folder, &authorization, rate, send, recv).await,
+        Request::Mount { volume } => sharing::serve(shared, from, &volume, send, recv).await,
+        Request::Mirror { image } => mirrored::carrying::serve(shared, &image, send, recv).await,
+        Request::FitsMirror { size } => {
+            wire::answer(send, &mirrored::fitness::check_here(shared, size).await).await
+        }
+        Request::BackUp {
+            repository,
+            volumes: names,
+            care,
+            seat,
+            tag,
+        } => {
+            wire::answer(
+                send,
+                &volumes::back_up_here(shared, &repository, &names, &care, tag, seat).await,
+            )
+            .await
+        }
+        Request::OpenSecret { secret } => {
+            wire::answer(send, &secrets::open_here(shared, secret)).await
+        }
+        Request::SealSecret { secret } => {
+            wire::answer(send, &secrets::seal_here(shared, secret)).await
+        }
+        Request::BackUpImage {
+            repository,
+            image,
+            tag,
+        } => {
+            wire::answer(
+                send,
+                &images::back_up_here(shared, &repository, &image, &tag).await,
+            )
+            .await
+        }
+        Request::CreateKey => wire::answer(send, &shared.create_key(None).await).await,
+        Request::Job(job) => wire::answer(send, &super::doing_jobs::run(job, shared).await).await,
+        Request::DataJob(job) => {
+            wire::answer(send, &super::doing_jobs::run_data_job(job, shared).await).await
+        }
+        Request::Snapshot(wanted) => {
+            wire::answer(
+                send,
+                &crate::requested_snapshots::create_here(shared, wanted).await,
+            )
+            .await
+        }
+        Request::Meet { seat, stage } => {
+            wire::answer(send, &shared.meetings.attend(&seat, stage).await).await
+        }
+        Request::Round(_) => {}
+    }
+}
+
+async fn serve_move(
+    shared: &Arc<Shared>,
+    from: NodeId,
+    request: Request,
+    send: &mut SendStream,
+    recv: &mut RecvStream,
+) {
+    let receiver = Receiver { shared, from };
+    match request {
+        Request::Offer { volumes, services } => {
+            let work =
+                async { wire::answer(send, &receiver.get_ready(&volumes, &services).await).await };
+            shared.turns.replace_earlier(from, work).await;
+        }
+        Request::Write { volume } => {
+            shared
+                .turns
+                .replace_earlier(from, receiver.write(&volume, send, recv))
+                .await
+        }
+        Request::Place { volumes } => {
+            let work = async {
+                let placed = receiver.place(&volumes).await;
+                wire::answer(send, &placed).await;
+                if placed.is_ok() {
+                    receiver.clean_up(&volumes).await;
+                }
+            };
+            shared.turns.replace_earlier(from, work).await;
+        }
+        Request::Promote {
+            copy,
+            volumes,
+            services,
+        } => {
+            wire::answer(
+                send,
+                &receiver.promote(copy.as_deref(), &volumes, &services).await,
+            )
+            .await
+        }
+        Request::Survey { names } => wire::answer(send, &survey::here(shared, &names).await).await,
+        Request::Estimate { names, to } => {
+            wire::answer(send, &survey::estimate(shared, &names, &to).await).await
+        }
+        Request::Discard => {
+            // After an error, the answer fails, too.
+            let _ = tokio::io::copy(recv, &mut tokio::io::sink()).await;
+            wire::answer(send, &Ok(())).await;
+        }
+        _ => {}
+    }
+}
+
+async fn serve_copies(shared: &Arc<Shared>, from: NodeId, request: Request, send: &mut SendStream) {
+    match request {
+        Request::Kept { repository } => {
+            wire::answer(send, &repairing::get_ready(shared, &repository).await).await
+        }
+        Request::Tidy {
+            repository,
+            needed,
+            is_full,
+        } => {
+            wire::answer(
+                send,
+                &keeping::tidy(shared, &repository, &needed, is_full).await,
+            )
+            .await
+        }
+        Request::Damaged { repository } => {
+            shared.mark_damaged(&repository);
+            wire::answer(send, &Ok(())).await
+        }
+        Request::Repaired {
+            repository,
+            snapshot,
+        } => {
+            wire::answer(
+                send,
+                &repairing::finish(shared, &repository, &snapshot).await,
+            )
+            .await
+        }
+        Request::Origin { slot } => {
+            wire::answer(send, &Ok(standbys::origin::noted(shared, &slot))).await
+        }
+        Request::MakeRound { slot } => {
+            wire::answer(
+                send,
+                &Ok(crate::copies::taking::next_copies(shared, &slot, None, None).await),
+            )
+            .await
+        }
+        Request::PassOn { copy } => {
+            wire::answer(send, &promoting::pass_on(shared, from, &copy).await).await
+        }
+        Request::Archive { copy, purpose } => {
+            wire::answer(
+                send,
+                &history::as_snapshot(shared, shared.me(), &copy, purpose).await,
+            )
+            .await
+        }
+        Request::BackUpStandby {
+            copy,
+            repository,
+            parts,
+        } => {
+            wire::answer(
+                send,
+                &history::back_up(shared, &copy, &repository, &parts).await,
+            )
+            .await
+        }
+        _ => {}
     }
 }
