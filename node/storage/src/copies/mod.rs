@@ -4,6 +4,7 @@
 mod differences;
 mod extracting;
 pub(super) mod kept;
+mod lagging;
 mod packed;
 pub(super) mod restoring;
 pub(super) mod reverting;

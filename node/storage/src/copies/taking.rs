@@ -232,6 +232,9 @@ async fn take_now(
         Some(_) => None,
         None => shared.budget.round().await,
     };
+    if request.is_none() && shared.uses_standbys() {
+        super::lagging::catch_up(subject, &name, jobs, &care, settings.every).await;
+    }
     let mut done = match shared.uses_standbys() {
         true => subject.round(&name, jobs, &care, request.is_some()).await?,
         false => Default::default(),

@@ -17,6 +17,7 @@ mod rest;
 pub(super) mod restic;
 mod restic_cache;
 pub(super) mod restic_errors;
+pub(super) mod salvage;
 mod standstill;
 
 use std::collections::BTreeMap;

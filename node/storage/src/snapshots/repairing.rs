@@ -20,6 +20,7 @@ use super::{
     keeping::{self, Kept, kept},
     restic::{Restic, Run},
     restic_errors::{Cause, ResticError},
+    salvage,
 };
 use crate::{Shared, files, repository};
 
@@ -75,6 +76,12 @@ pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Resul
 /// that was interrupted. What that run has stored is added to the index, so that it need not cross the link again.
 pub(crate) async fn get_ready(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     let (mut known, path) = (kept(shared, name)?, shared.copies_folder().join(name));
+    if known.is_damaged || !known.exists {
+        let (copies, own) = (shared.copies_folder(), name.to_owned());
+        files::blocking(move || salvage::keep(&copies, &own))
+            .await
+            .map_err(|error| shared.file_failure(name, &error))?;
+    }
     if !known.exists && !known.ids.is_empty() {
         // Without its `config`, restic can neither read the repository nor create it again.
         let removed = files::blocking(move || fs::remove_dir_all(path)).await;
@@ -202,6 +209,10 @@ pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(),
         }
         checked => checked?,
     }
+    let (copies, own) = (shared.copies_folder(), name.to_owned());
+    files::blocking(move || salvage::release(&copies, &own))
+        .await
+        .map_err(|error| shared.file_failure(name, &error))?;
     tracing::info!(repository = %name, "a damaged copy of volumes is repaired");
     shared.update_report(|report| {
         report.copies.remove(name);

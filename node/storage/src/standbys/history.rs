@@ -18,6 +18,7 @@ use crate::{
         keeping, raw_links, repairing,
         restic::{Restic, Run},
         restic_errors::ResticError,
+        salvage,
     },
     wire::{self, Request},
 };
@@ -192,6 +193,10 @@ async fn add_snapshot(
         () = filling_up => return Err(no_room()),
         stored = storing => stored.inspect_err(|error| if error.is_of_damaged_copy() { shared.mark_damaged(name) })?,
     };
+    if purpose == Some(Purpose::SetAside) {
+        salvage::note(&shared.copies_folder(), &id)
+            .map_err(|error| shared.file_failure(name, &error))?;
+    }
     if kept.is_damaged {
         repairing::finish(shared, name, &id).await?;
     }

@@ -11,7 +11,7 @@ use crate::{
     Shared,
     care::Care,
     files, repository,
-    snapshots::{keeping, pausing::ReservedVolumes},
+    snapshots::{keeping, pausing::ReservedVolumes, salvage},
 };
 
 /// The file beside the data of a volume that has had copies.
@@ -130,6 +130,8 @@ pub(crate) async fn set_aside(
         let id = subject
             .capture_at_home(&name, &Care::of(None, Duration::ZERO), &tags)
             .await?;
+        salvage::note(&shared.copies_folder(), &id)
+            .map_err(|error| shared.file_failure(slot, &error))?;
         aside = Some(format!("{name}/{id}"));
     }
     for (found, mark) in own {

@@ -9,7 +9,7 @@ use std::{
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     peer::VolumeCopy,
-    volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
+    volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork, short_id},
 };
 use shoal_standby::{Pass, Round};
 use tokio::time::{sleep, timeout};
@@ -112,6 +112,24 @@ impl<'a> ReservedVolumes<'a> {
             .map(|_| true)
     }
 
+    /// Sends most changes to the keepers of these jobs, without a pause. Their next round builds on that.
+    pub(crate) async fn send_ahead(
+        &self,
+        name: &str,
+        jobs: &[SnapshotJob],
+        care: &Care,
+    ) -> Result<(), CopyFailure> {
+        let keepers = Vec::from_iter(recorded_copies(jobs).into_keys());
+        let (mut session, _) = self
+            .connect((name, data_of(jobs)), &keepers, care.rate_max)
+            .await?;
+        if !session.keepers().is_empty() {
+            session.catch_up().await?;
+        }
+        session.finish(None).await;
+        Ok(())
+    }
+
     /// Makes a round for the keepers of these jobs. The result lacks those that have no room for a standby. `is_wanted`: even
     /// if nothing has changed.
     pub(crate) async fn round(
@@ -121,22 +139,14 @@ impl<'a> ReservedVolumes<'a> {
         care: &Care,
         is_wanted: bool,
     ) -> Result<BTreeMap<NodeId, SnapshotResult>, CopyFailure> {
-        let recorded = BTreeMap::from_iter(jobs.iter().filter_map(|job| match &job.work {
-            SnapshotWork::Take {
-                keeper, previous, ..
-            } => Some((*keeper, previous.clone())),
-            _ => None,
-        }));
-        let (keepers, data) = (
-            Vec::from_iter(recorded.keys().copied()),
-            jobs[0]
-                .volumes
-                .iter()
-                .map(|one| one.volume.first_used_at)
-                .min()
-                .unwrap_or(0),
-        );
+        let (recorded, data) = (recorded_copies(jobs), data_of(jobs));
+        let keepers = Vec::from_iter(recorded.keys().copied());
         let (mut session, welcomes) = self.connect((name, data), &keepers, care.rate_max).await?;
+        session.recorded = recorded
+            .values()
+            .flatten()
+            .map(|copy| short_id(copy))
+            .collect();
         let mut results = BTreeMap::from_iter(
             keepers
                 .into_iter()
@@ -178,6 +188,27 @@ impl<'a> ReservedVolumes<'a> {
         }));
         Ok(results)
     }
+}
+
+/// The keepers of some jobs, each with the copy that the cluster has recorded for it.
+fn recorded_copies(jobs: &[SnapshotJob]) -> BTreeMap<NodeId, Option<String>> {
+    jobs.iter()
+        .filter_map(|job| match &job.work {
+            SnapshotWork::Take {
+                keeper, previous, ..
+            } => Some((*keeper, previous.clone())),
+            _ => None,
+        })
+        .collect()
+}
+
+/// See [`Round::data`].
+fn data_of(jobs: &[SnapshotJob]) -> u64 {
+    jobs.iter()
+        .flat_map(|job| &job.volumes)
+        .map(|one| one.volume.first_used_at)
+        .min()
+        .unwrap_or(0)
 }
 
 /// The longest pause, if the volumes have a command that dumps their data.

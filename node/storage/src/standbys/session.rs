@@ -39,6 +39,8 @@ pub(crate) struct Session<'a> {
     volumes: Vec<(String, PathBuf)>,
     /// For each link: its node, and the round that it had.
     keepers: Vec<(NodeId, Option<Round>)>,
+    /// The ids of the copies that the cluster has recorded. A round stands for these, however many have come since.
+    pub(super) recorded: Vec<String>,
     /// `None`: a pass has failed, or was given up.
     sender: Option<Sender>,
     /// What the last pass has found.
@@ -90,6 +92,7 @@ impl<'a> Session<'a> {
             name: name.to_owned(),
             volumes,
             keepers: Vec::new(),
+            recorded: Vec::new(),
             sender: Some(sender),
             outcome: Outcome::default(),
             progress: Arc::default(),
@@ -282,7 +285,9 @@ impl<'a> Session<'a> {
         let (links, mut results) = (self.sender.take().map(|sender| sender.links), Vec::new());
         let closing = Vec::from_iter(links.into_iter().flatten().zip(self.keepers).map(
             |(mut link, (node, before))| {
-                let round = round.clone().map(|round| for_keeper(round, node, before));
+                let round = round
+                    .clone()
+                    .map(|round| for_keeper(round, node, before, &self.recorded));
                 (
                     node,
                     threads::run(Priority::Low, move || {
@@ -319,7 +324,7 @@ impl<'a> Session<'a> {
 }
 
 /// Each keeper gets an id of its own, as with snapshots.
-fn for_keeper(mut round: Round, node: NodeId, before: Option<Round>) -> Round {
+fn for_keeper(mut round: Round, node: NodeId, before: Option<Round>, recorded: &[String]) -> Round {
     let id = format!(
         "{:.8}",
         blake3::hash(&[&round.number.to_le_bytes()[..], node.as_bytes()].concat()).to_hex()
@@ -332,9 +337,10 @@ fn for_keeper(mut round: Round, node: NodeId, before: Option<Round>) -> Round {
         .into_iter()
         .flatten()
         .flat_map(|one| {
-            [one.id]
-                .into_iter()
-                .chain(one.replaces.into_iter().take(REPLACED_MAX))
+            let ids = [one.id].into_iter().chain(one.replaces).enumerate();
+            ids.filter_map(|(age, id)| {
+                (age <= REPLACED_MAX || recorded.contains(&id)).then_some(id)
+            })
         })
         .collect();
     round.id = id;
@@ -351,5 +357,26 @@ fn link_failure(shared: &Shared, node: NodeId, error: &Error) -> CopyFailure {
             shared.own_name()
         )),
         _ => CopyFailure::lasting(harmless(&format!("on {}, {error}", shared.name_of(node)))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_stands_for_the_recorded_one_after_many_others() {
+        let next = |before, number, recorded: &[String]| {
+            let mut round = Round::default();
+            round.number = number;
+            for_keeper(round, NodeId::from_bytes([1; 16]), before, recorded)
+        };
+        let first = next(None, 1, &[]);
+        let recorded = [first.id.clone()];
+        let last = (2..100).fold(first, |before, number| {
+            next(Some(before), number, &recorded)
+        });
+        assert!(last.replaces.contains(&recorded[0]));
+        assert_eq!(last.replaces.len(), REPLACED_MAX + 2);
     }
 }

@@ -1,6 +1,8 @@
 //! A standby becomes the app's data by a rename, unless somebody has changed it.
 
-use shoal_tests::Lab;
+use std::time::Duration;
+
+use shoal_tests::{Lab, within};
 
 use super::App;
 
@@ -79,5 +81,55 @@ fn an_undo_rewrites_only_what_differs() {
     assert_eq!(app.sh("stat -c '%i %z' data/photos/cat"), cat);
     assert_eq!(app.sh("shoal snapshot get $(shoal snapshot ls album_db | awk '/replaced/ {print $1}') db:/data/photos/dog"), "new");
     app.soon("shoal status | grep -c '^ROOM.*STANDBYS'", "1");
+
+    // Without its `config`, a repository is made anew. What was set aside must outlive that.
+    let aside = app.sh("shoal snapshot ls album_db | awk '/replaced/ {print $1, $3}'");
+    let (id, keeper) = aside.split_once(" m").unwrap();
+    let keeper = keeper.parse().unwrap();
+    app.on(
+        keeper,
+        "mv /var/lib/shoal/copies/*/album_db.1/config /run/album",
+    )
+    .ok();
+    app.soon(
+        "shoal snapshot create album >/dev/null && echo made",
+        "made",
+    );
+    let read = format!(
+        "cd /var/lib/shoal/copies/.set-aside/{id}/damaged; mv /run/album config; RESTIC_PASSWORD=$(shoal snapshot key) restic -r . --no-cache dump -q {id} / | tar -xO --wildcards '*/photos/dog'"
+    );
+    assert_eq!(app.on(keeper, &read).ok(), "new");
     app.sh("c -p album down -v");
+}
+
+#[test]
+fn a_standby_gets_its_rounds_while_another_one_gets_its_first() {
+    let Some(turn) = crate::Turn::take() else {
+        return;
+    };
+    let app = App::new(
+        turn.lab(),
+        "wide",
+        "services: {db: {IDLE, volumes: ['data:/data'], deploy: {placement: {constraints: [node.hostname==m1]}}}}
+volumes: {data: {x-shoal: {copies: '${N:-1}', limit: '${LIMIT:-1g}', every: 10s, restore_after: never}}}",
+    );
+    let standby = "/var/lib/docker/shoal-standbys/*/wide_db.1";
+    let wait_for = |script: &str, wanted: &str| {
+        within(Duration::from_secs(90), script, || {
+            let said = [2, 3]
+                .map(|machine| app.on(machine, &format!("cd {standby} && {script}")).out)
+                .concat();
+            (said == wanted).then_some(()).ok_or(said)
+        });
+    };
+    app.sh(
+        "c up -d; c exec db sh -c 'head -c 20000000 /dev/urandom >/data/film; echo one >/data/row'",
+    );
+    wait_for("cat files/*/row", "one\n");
+    app.sh("N=2 LIMIT=50k c up -d --no-snapshot");
+    wait_for("ls index", "index\nindex\n");
+    app.sh("c exec db sh -c 'echo two >/data/row'");
+    wait_for("cat files/*/row", "two\n");
+    // This must not wait for the first copy either.
+    app.sh("timeout 60 shoal compose down -v");
 }
