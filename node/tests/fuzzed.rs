@@ -43,6 +43,7 @@ fn the_fuzz_targets_pass_with_their_first_inputs() {
     try_inputs("compose", targets::compose::run);
     try_inputs("peer", targets::peer::run);
     try_inputs("spec", targets::spec::run);
+    try_inputs("standby", targets::standby::run);
     try_inputs("write", targets::write::run);
     targets::token::run("SHOAL-1-x");
 }

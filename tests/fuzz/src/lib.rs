@@ -4,5 +4,6 @@
 pub mod compose;
 pub mod peer;
 pub mod spec;
+pub mod standby;
 pub mod token;
 pub mod write;
