@@ -14,7 +14,7 @@ use std::{
 };
 
 use serde_json::Value;
-use shoal_tests::{Differences, missing, within};
+use shoal_tests::{Differences, missing, site::Site, within};
 
 use super::Turn;
 
@@ -253,6 +253,9 @@ fn recorded_requests_get_the_same_statuses_and_fields_as_from_swarm() {
         lab.engine(machine, &["tag", shoal_tests::LAB_IMAGE, "busybox:latest"])
             .ok();
     }
+    // As in the recording, the engine hears at once that it can't reach a name server. A lab only drops such packets.
+    lab.shell(1, "ip rule add ipproto udp dport 53 unreachable")
+        .ok();
     let ask = |path: &str| lab.ask(1, "GET", path, None).1;
     let exchanges: Vec<Value> = EXCHANGES
         .lines()
@@ -291,6 +294,8 @@ fn recorded_requests_get_the_same_statuses_and_fields_as_from_swarm() {
         }
         differences.add(exchange, found);
     }
+    lab.shell(1, "ip rule del ipproto udp dport 53 unreachable")
+        .ok();
     differences.assert_as_listed();
     for service in list(ask("/services")) {
         lab.docker(1, &["service", "rm", service["ID"].as_str().unwrap()])
