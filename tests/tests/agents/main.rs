@@ -23,6 +23,7 @@ mod metrics;
 mod migrating;
 mod never_twice;
 mod notifications;
+mod package;
 mod packets;
 mod page;
 mod partition;

@@ -28,7 +28,6 @@ mod machine;
 mod mounted_socket;
 mod nat;
 mod network;
-mod package;
 mod packets;
 mod page;
 mod plain;
