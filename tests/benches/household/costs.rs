@@ -44,6 +44,24 @@ pub(crate) fn measure(lab: &Lab, time: Duration) -> String {
     )
 }
 
+/// Does some work, and returns the peak memory of these machines' agents meanwhile, in words.
+pub(crate) fn agents_during(lab: &Lab, machines: &[usize], work: impl FnOnce() + Send) -> String {
+    let mut meters = Vec::from_iter(machines.iter().map(|machine| Meter::start(lab, *machine)));
+    thread::scope(|scope| {
+        let work = scope.spawn(work);
+        while !work.is_finished() {
+            meters.iter_mut().for_each(Meter::sample_memory);
+            thread::sleep(MEMORY_EVERY);
+        }
+    });
+    Vec::from_iter(
+        meters
+            .iter()
+            .map(|one| format!("{} MiB on m{}", one.peaks[1] >> 20, one.machine)),
+    )
+    .join(", ")
+}
+
 struct Meter {
     machine: usize,
     group: String,

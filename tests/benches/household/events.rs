@@ -11,7 +11,8 @@ use shoal_tests::{
 };
 
 use crate::{
-    apps::EATER,
+    apps::{EATER, SHARING},
+    client::{Client, GAP},
     cluster, costs,
     home::{FIRST, Home, MACHINES, until},
     side::Side,
@@ -136,6 +137,26 @@ fn cut_power(home: &mut Home, course: &mut Course) {
     course.forecast = Some(cluster::forecast(lab));
     with_each(&FIRST, |machine| lab.act(Act::CutPower, machine));
     home.has_power = false;
+    let (cut, side, patience) = (Instant::now(), &home.sides[0], home.form.patience);
+    let movable = Vec::from_iter(
+        side.clients
+            .iter()
+            .filter(|one| !SHARING.contains(&one.app.name)),
+    );
+    let back = |client: &Client| Some(*client.ledger.answers_since(cut + GAP).first()? - cut);
+    let peaks = costs::agents_during(lab, &ALL[1..], || {
+        until(patience, || movable.iter().all(|one| back(one).is_some()));
+    });
+    let times = Vec::from_iter(
+        movable
+            .iter()
+            .filter_map(|one| Some(format!("{} {:.0?}", one.app.name, back(one)?))),
+    );
+    course.waited = cut.elapsed();
+    home.record(format!(
+        "First answers after the power cut: {}. Peaks of the agents: {peaks}.",
+        times.join(", ")
+    ));
 }
 
 /// The way back to the projects' folders stops the apps again, so it belongs to this event.

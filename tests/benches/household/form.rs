@@ -5,6 +5,8 @@ use std::time::Duration;
 #[derive(Clone, Copy)]
 pub(crate) struct Form {
     pub(crate) photos_mb: u32,
+    /// The memory of each machine.
+    pub(crate) memory: &'static str,
     /// The size of each disk.
     pub(crate) disk: &'static str,
     pub(crate) quiet: Duration,
@@ -19,6 +21,7 @@ pub(crate) struct Form {
 impl Form {
     pub(crate) const SHORT: Self = Self {
         photos_mb: 150,
+        memory: "4G 2G 1G 4G",
         disk: "8G",
         quiet: Duration::from_secs(120),
         eating: Duration::from_secs(20),
@@ -28,6 +31,7 @@ impl Form {
 
     pub(crate) const LONG: Self = Self {
         photos_mb: 1_500,
+        memory: Self::SHORT.memory,
         disk: "24G",
         quiet: Duration::from_secs(300),
         eating: Duration::from_secs(120),

@@ -49,7 +49,7 @@ impl Home {
         apps::fetch_programs();
         let settings = [
             ("LAB_SPARE", "1"),
-            ("LAB_MEMORY", "4G 2G 1G 4G"),
+            ("LAB_MEMORY", form.memory),
             ("LAB_DISKS", form.disk),
             ("LAB_SECOND_DISKS", "1 4"),
             ("LAB_DISK_SPEED", "40M"),

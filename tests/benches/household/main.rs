@@ -1,6 +1,6 @@
 //! The household: twelve apps go through the events of a home, on three machines with Shoal and on one with Docker Compose.
 //!
-//! `cargo bench -p shoal-tests --bench household [-- [--long] EVENT...]` needs root and a lab. `SHOAL_BIN` names the
+//! `cargo bench -p shoal-tests --bench household [-- [--long] [--large] [--equal] EVENT...]` needs root and a lab. `SHOAL_BIN` names the
 //! program. The progress goes to stderr, and the tables go to stdout. `docs/src/household.md` describes the method.
 
 #![allow(
@@ -36,10 +36,20 @@ fn main() -> ExitCode {
         match word.as_str() {
             // Cargo adds this option.
             "--bench" => {}
-            "--long" => form = Form::LONG,
+            "--long" => {
+                form = Form {
+                    memory: form.memory,
+                    ..Form::LONG
+                }
+            }
+            "--large" => (form.photos_mb, form.disk) = (Form::LONG.photos_mb, Form::LONG.disk),
+            "--equal" => form.memory = "4G 4G 4G 4G",
             key if keys.contains(&key) => wanted.push(word),
             _ => {
-                eprintln!("{word} is unknown. Choose from: --long {}", keys.join(" "));
+                eprintln!(
+                    "{word} is unknown. Choose from: --long --large --equal {}",
+                    keys.join(" ")
+                );
                 return ExitCode::from(2);
             }
         }
