@@ -1,9 +1,13 @@
 //! Finds the `shoal` binary that the tests run.
 
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{path::PathBuf, process::Command};
+
+/// A path in the source tree in which this test runs. The tree may have moved since the build.
+pub(crate) fn in_source_tree(path: &str) -> PathBuf {
+    let here = std::env::current_dir().expect("this test runs in a folder");
+    let top = here.ancestors().find(|top| top.join("tests/lab").is_file());
+    top.expect("this test runs in the source tree").join(path)
+}
 
 /// The `shoal` binary: the file that `SHOAL_BIN` names, or else the binary in this test's target folder.
 ///
@@ -44,7 +48,7 @@ pub fn earlier_binary() -> Option<PathBuf> {
 #[expect(clippy::print_stdout, reason = "says what was skipped, and why")]
 #[must_use]
 pub fn released_binary(name: &str) -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("earlier");
+    let script = in_source_tree("tests/earlier");
     let is_available = Command::new(&script).arg("check").status();
     if !is_available.expect("tests/earlier is executable").success() {
         println!("skipped: this clone lacks the source of the releases");

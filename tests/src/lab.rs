@@ -135,7 +135,7 @@ impl Lab {
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/lab");
+        let script = crate::binary::in_source_tree("tests/lab");
         let mut command = Command::new(script);
         command
             .args(arguments)

@@ -4,7 +4,9 @@ use std::{
     io::{BufRead, BufReader},
     net::TcpListener,
     os::unix::process::CommandExt,
+    path::PathBuf,
     process::{Child, Command, Stdio},
+    sync::LazyLock,
 };
 
 use nix::{
@@ -108,9 +110,7 @@ impl Drop for Background {
 /// The path of the real Docker Compose, which `tests/install` installs. If it is missing, prints that the test is skipped.
 #[must_use]
 pub fn docker_compose() -> Option<&'static str> {
-    Some(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../target/compose/bin/docker-compose"
-    ))
-    .filter(|path| has_programs(&[path]))
+    static PATH: LazyLock<PathBuf> =
+        LazyLock::new(|| crate::binary::in_source_tree("target/compose/bin/docker-compose"));
+    PATH.to_str().filter(|path| has_programs(&[path]))
 }

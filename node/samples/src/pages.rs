@@ -13,7 +13,8 @@ pub const NOTICE: &str = "<!-- Written from the code: SHOAL_WRITE_PAGES=1 cargo 
 /// Fails if the page in `docs/src` differs from this text. With `SHOAL_WRITE_PAGES` it writes the page instead.
 #[track_caller]
 pub fn check_page(page: &str, text: &str) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/src");
+    // Cargo runs a test in the folder of its crate.
+    let folder = Path::new("../../docs/src");
     let path = folder.join(page);
     if env::var_os(WRITE).is_some() {
         fs::write(path, text).expect("the page can be written");

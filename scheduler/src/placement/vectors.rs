@@ -24,7 +24,7 @@ use crate::{
 
 /// Compares the vectors with the file of this name, or writes the file if the environment variable is set.
 fn check(name: &str, vectors: &Value) {
-    let path = format!("{}/vectors/{name}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("vectors/{name}");
     if std::env::var_os("SHOAL_WRITE_VECTORS").is_some() {
         let text = serde_json::to_string_pretty(vectors).unwrap();
         std::fs::write(&path, text + "\n").unwrap();

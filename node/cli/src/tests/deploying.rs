@@ -11,7 +11,7 @@ fn file(is_secret: bool, name: &str, file: &str) -> FilePlan {
     FilePlan {
         is_secret,
         name: name.to_owned(),
-        file: Some(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)),
+        file: Some(std::path::absolute(Path::new(file)).unwrap()),
         ..FilePlan::default()
     }
 }

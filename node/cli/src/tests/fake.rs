@@ -191,7 +191,7 @@ pub(super) fn run_with(parts: &Parts, host: &str, arguments: &[&str]) -> Ended {
 
 /// The contents of a file in `testdata`.
 pub(super) fn data(name: &str) -> Vec<u8> {
-    let folder: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/testdata");
+    let folder: PathBuf = Path::new("src").join("testdata");
     std::fs::read(folder.join(name)).unwrap()
 }
 
