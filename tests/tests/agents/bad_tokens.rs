@@ -86,6 +86,7 @@ fn an_expired_used_up_removed_or_garbled_token_is_refused_with_the_reason() {
 fn a_member_ignores_join_tokens_and_logs_that() {
     let mut one = Cluster::of(2);
     one[0].create_service("web", 2);
+    let tasks = one.wait_until_settled("web", 2, SOON);
     let mut other = Cluster::of(1);
     let (own, foreign) = (one.create_token(&[]), other.create_token(&[]));
     one[1].kill_agent();
@@ -103,7 +104,8 @@ fn a_member_ignores_join_tokens_and_logs_that() {
     one[1].kill_agent();
     one[1].start(&["--join", "shoal-nonsense"]);
     one.wait_until_all_ready();
-    assert_eq!(one.processes_of("web").len(), 2);
+    // While an agent is away, the other node may start a stand-in.
+    assert_eq!(one.wait_until_settled("web", 2, SOON), tasks);
     assert_eq!(other[0].roster().unwrap().len(), 1);
 }
 
