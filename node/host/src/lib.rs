@@ -6,6 +6,7 @@ pub mod boot_time;
 pub mod descriptors;
 pub mod disk_error;
 pub mod entropy;
+pub mod flush;
 pub mod hidden_token;
 pub mod http_client;
 pub mod http_server;

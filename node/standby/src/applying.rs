@@ -11,10 +11,14 @@ use std::{
         fs::{FileExt, PermissionsExt, lchown, symlink},
     },
     path::Path,
+    thread,
 };
 
 use rustix::{
-    fs::{AtFlags, CWD, FallocateFlags, FileType, Mode, OFlags, Timespec, Timestamps, XattrFlags},
+    fs::{
+        Advice, AtFlags, CWD, FallocateFlags, FileType, Mode, OFlags, Timespec, Timestamps,
+        XattrFlags,
+    },
     io::Errno,
 };
 use shoal_membership::bugs::{self, PlantedBug};
@@ -27,8 +31,8 @@ use crate::{
     message::{self, Change},
 };
 
-/// For more files, as in a first copy, one flush of the whole file system costs the disk less than one for each.
-const SINGLE_FLUSHES_MAX: usize = 512;
+/// Flushes that come at the same time share their commits.
+const FLUSHES_AT_ONCE: usize = 16;
 
 struct Applying {
     top: Folder,
@@ -155,18 +159,33 @@ impl Applying {
     }
 
     fn flush(&self) -> io::Result<()> {
-        if self.unflushed.len() > SINGLE_FLUSHES_MAX {
-            return Ok(rustix::fs::syncfs(&self.top.0)?);
-        }
-        for path in &self.unflushed {
-            // Links and devices reach the disk with their folder.
+        let paths = Vec::from_iter(&self.unflushed);
+        // Links and devices reach the disk with their folder.
+        let flush = |path: &&Vec<u8>| {
             let opened = self
                 .top
                 .file(path)?
                 .or(self.top.folder(path)?.map(|folder| folder.0));
-            opened.iter().try_for_each(File::sync_all)?;
+            opened.iter().try_for_each(File::sync_all)
+        };
+        // This starts the writing of all files, so that few flushes need a commit of their own.
+        for path in paths.iter().filter(|_| paths.len() > FLUSHES_AT_ONCE) {
+            let _ = self
+                .top
+                .file(path)?
+                .map(|file| rustix::fs::fadvise(file, 0, None, Advice::DontNeed));
         }
-        Ok(())
+        thread::scope(|scope| {
+            let parts = paths.chunks(paths.len().div_ceil(FLUSHES_AT_ONCE).max(1));
+            let threads = Vec::from_iter(parts.map(|part| {
+                thread::Builder::new().spawn_scoped(scope, || part.iter().try_for_each(flush))
+            }));
+            threads.into_iter().try_for_each(|thread| {
+                thread?
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
+        })
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::{
     collections::HashSet,
-    fs::{self, File, Metadata},
+    fs::{self, Metadata},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io,
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
@@ -22,7 +22,7 @@ use nix::{
         time::TimeSpec,
     },
 };
-use shoal_host::wall_time;
+use shoal_host::{flush, wall_time};
 use shoal_runtime::docker::SINGLE_FILE;
 
 /// This much space must stay free after a copy, in bytes. The agent and the engine need it.
@@ -136,11 +136,6 @@ pub(super) fn free_bytes(folder: &Path) -> io::Result<u64> {
     Ok(u64::try_from(free).unwrap_or(u64::MAX))
 }
 
-/// Writes all changes on the disk with this folder to that disk.
-pub(super) fn flush(folder: &Path) -> io::Result<()> {
-    Ok(nix::unistd::syncfs(File::open(folder)?)?)
-}
-
 pub(super) fn is_empty(folder: &Path) -> io::Result<bool> {
     Ok(fs::read_dir(folder)?.next().is_none())
 }
@@ -172,8 +167,7 @@ impl Fingerprint {
             has_raw_links: false,
         };
         for folder in folders {
-            // After a flush, the next write through a memory map changes the file's times again.
-            match flush(folder) {
+            match flush::dirty_pages(folder) {
                 // Reads still find what such a disk has not taken.
                 Err(error)
                     if matches!(
@@ -225,7 +219,7 @@ pub(super) fn raw_target(link: &Path) -> Option<PathBuf> {
 /// Gives a new ctime to each file that has changed since a time, so that restic reads the file again. A write through a
 /// memory map changes no time if its page is dirty already. So restic may have read such a file between two writes.
 pub(super) fn renew_changed(folder: &Path, since: Duration) -> io::Result<()> {
-    flush(folder)?;
+    flush::dirty_pages(folder)?;
     walk(folder, |path, metadata, _| {
         if metadata.is_file() && changed_at(metadata) >= since.saturating_sub(ROUNDING).as_secs() {
             let (now, keep) = (&TimeSpec::UTIME_NOW, &TimeSpec::UTIME_OMIT);
@@ -264,9 +258,9 @@ impl Checkpoint {
         has_writers: bool,
     ) -> io::Result<(Self, Option<Vec<u8>>)> {
         let (wall, at, mut folders) = (wall_time::now(), Instant::now(), HashSet::new());
-        // After a flush, the next write through a memory map changes the file's times again.
+
         if has_writers {
-            flush(folder)?;
+            flush::dirty_pages(folder)?;
         }
         let is_steady =
             |earlier: &&Self| (earlier.wall + (at - earlier.at)).abs_diff(wall) < ROUNDING / 2;

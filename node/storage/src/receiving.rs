@@ -3,6 +3,7 @@
 use std::{collections::HashMap, fs, io, path::Path, time::Duration};
 
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
+use shoal_host::flush;
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream};
 use shoal_runtime::docker::{CopyMark, LocalVolume};
@@ -206,7 +207,7 @@ impl Receiver<'_> {
             let failure = |error| shared.file_failure(name, &error);
             let partial = shared.existing(&self.partial_name(name)).await?;
             let folder = partial.data.clone();
-            files::blocking(move || files::flush(&folder))
+            files::blocking(move || flush::tree(&folder))
                 .await
                 .map_err(failure)?;
             let is_outdated = self.check_replaceable(offered).await?.is_some();
@@ -220,7 +221,7 @@ impl Receiver<'_> {
                 real.prepare_arrival(&partial.data)?;
                 mark.put(&real.data)?;
                 swap(&partial.data, &real.data, is_outdated)?;
-                files::flush(&real.data)
+                flush::surroundings(&real.data)
             });
             placed.await.map_err(failure)?;
             crate::returning::note_arrival(shared, name, true).await;

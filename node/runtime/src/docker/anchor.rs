@@ -12,7 +12,7 @@ use std::{
 };
 
 use nix::sys::statvfs::{FsFlags, statvfs};
-use shoal_host::mount_table::MountTable;
+use shoal_host::{flush, mount_table::MountTable};
 
 use super::inner_disks::{disks_inside, is_remote};
 
@@ -84,7 +84,7 @@ impl Anchor<'_> {
         let replaced = fixed.clear(folder, self.0, replaced_beside(folder)?)?;
         copy(self.0, folder)?;
         for disk in disks_inside(&fixed.mounts, folder) {
-            nix::unistd::syncfs(File::open(disk)?)?;
+            flush::tree(disk)?;
         }
         let spent = beside(self.0, "spent");
         remove(&spent)?;
@@ -266,7 +266,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
             said.lines().next().unwrap_or("cp has failed"),
         ));
     }
-    Ok(nix::unistd::syncfs(File::open(to)?)?)
+    flush::tree(to)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use shoal_api_types::{
     jobs::{PARTIAL_ENDING, partial_name},
     repository::Repository,
 };
+use shoal_host::flush;
 use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult, short_id};
 
 use crate::{
@@ -151,11 +152,12 @@ pub(crate) async fn fetch(
         files::blocking(move || raw_links::correct(&folder))
             .await
             .map_err(failure)?;
-        fs::write(partial.data.join(FETCHED), label).map_err(failure)?;
-        let folder = partial.data.clone();
-        Ok(files::blocking(move || files::flush(&folder))
-            .await
-            .map_err(failure)?)
+        let (folder, label) = (partial.data.clone(), label.to_owned());
+        Ok(files::blocking(move || {
+            flush::tree(&folder).and_then(|()| fs::write(folder.join(FETCHED), label))
+        })
+        .await
+        .map_err(failure)?)
     };
     let restored = restored.await;
     if restored.is_err() {
@@ -249,7 +251,7 @@ pub(crate) async fn place(
             if is_mirrored {
                 real.note_restore()?;
             }
-            files::flush(&real.data)
+            flush::surroundings(&real.data)
         });
         placed
             .await

@@ -12,6 +12,7 @@ use std::{
 };
 
 use shoal_api_types::jobs::{Purpose, Reverted, partial_name};
+use shoal_host::flush;
 use shoal_host::mount_table::MountTable;
 use shoal_membership::NodeId;
 use shoal_runtime::docker::LocalVolume;
@@ -241,7 +242,7 @@ async fn fetch(
     {
         return Ok(None);
     }
-    files::blocking(move || files::flush(&top).and_then(|()| fs::write(note, label)))
+    files::blocking(move || flush::tree(&top).and_then(|()| fs::write(note, label)))
         .await
         .map_err(failure)?;
     Ok(Some(partial))
@@ -278,6 +279,8 @@ async fn rewrite(
     folders: BTreeMap<String, PathBuf>,
     Differences { surplus, times, .. }: Differences,
 ) -> io::Result<()> {
+    // An interrupted attempt may have left unflushed changes, too.
+    let began = shoal_host::wall_time::now().saturating_sub(flush::SETTLED_AFTER);
     let mut restored = BTreeMap::from_iter(times);
     let restored = files::blocking(move || {
         for path in surplus {
@@ -300,7 +303,7 @@ async fn rewrite(
         if fetched.join(&name).exists() {
             rsync::overwrite(&fetched.join(name), &folder).await?;
         }
-        files::blocking(move || files::flush(&folder)).await?;
+        files::blocking(move || flush::changes(&folder, began)).await?;
     }
     Ok(())
 }

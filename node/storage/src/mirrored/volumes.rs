@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use shoal_host::flush;
 use shoal_runtime::docker::{CopyMark, LocalVolume, copy_files};
 use shoal_scheduler::{
     mirror::{Duty, MirroredVolume, Record, Serving, Term},
@@ -307,7 +308,7 @@ impl Volumes<'_> {
             }
             swap(&new, &path, is_listed)?;
             fs::remove_dir_all(new)?;
-            files::flush(&path)?;
+            flush::surroundings(&path)?;
             volume.note_copied_into_mirror(&mark)
         })
         .await?;
@@ -377,7 +378,7 @@ impl Volumes<'_> {
             swap(&new, &volume.data, true)?;
             volume.leave_mirror()?;
             fs::remove_dir_all(new)?;
-            files::flush(&volume.data)
+            flush::surroundings(&volume.data)
         })
         .await
     }

@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use shoal_host::wall_time;
+use shoal_host::{flush, wall_time};
 use shoal_scheduler::volume::CopyFailure;
 use tokio::time::timeout;
 
@@ -244,7 +244,7 @@ impl ReservedVolumes<'_> {
         let storing = async {
             let began = Instant::now();
             // After a flush, the next write through a memory map changes the file's times, so the next snapshot has it.
-            timeout(limit, self.for_each_folder(files::flush))
+            timeout(limit, self.for_each_folder(flush::dirty_pages))
                 .await
                 .map_err(|_| long_pause(limit))??;
             store(targets, &run, limit.saturating_sub(began.elapsed())).await;
