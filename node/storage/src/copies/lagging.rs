@@ -40,16 +40,23 @@ pub(super) async fn catch_up(
     if behind.is_empty() || current.is_empty() {
         return;
     }
+    let [for_behind, for_current] = [&behind, &current].map(|some| Care {
+        rate_max: care
+            .rate_max
+            .div_ceil(jobs.len() as u64)
+            .saturating_mul(some.len() as u64),
+        ..care.clone()
+    });
     let caught_up = CancellationToken::new();
     let sending = async {
-        let _ = subject.send_ahead(name, &behind, care).await;
+        let _ = subject.send_ahead(name, &behind, &for_behind).await;
         caught_up.cancel();
     };
     let rounds = async {
         // The first round is due already. But a keeper that lacks little is not worth a pause of its own.
         let mut wait = every / 10;
         while timeout(wait, caught_up.cancelled()).await.is_err() {
-            let _ = subject.round(name, &current, care, false).await;
+            let _ = subject.round(name, &current, &for_current, false).await;
             wait = every.max(std::mem::take(&mut *locked(&subject.paused_for)) * WAIT_PER_PAUSE);
         }
     };
