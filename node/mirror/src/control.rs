@@ -192,8 +192,15 @@ pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Res
 }
 
 pub(crate) fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
+    receive_within(stream, ANSWER_TIME_MAX)
+}
+
+pub(crate) fn receive_within<T: DeserializeOwned>(
+    stream: &UnixStream,
+    limit: Duration,
+) -> io::Result<T> {
     let mut line = String::new();
-    stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
+    stream.set_read_timeout(Some(limit))?;
     BufReader::new(stream.take(LINE_BYTES_MAX)).read_line(&mut line)?;
     Ok(serde_json::from_str(&line)?)
 }

@@ -109,6 +109,37 @@ pub(crate) fn clean_up(place: &Place) {
     let _ = fs::remove_dir(place.mount_point());
 }
 
+pub(crate) fn flush(point: &Path) -> Result<(), Error> {
+    run("sync", &["-f"], &[&point]).map(drop)
+}
+
+/// Mounts the device file of a place read-only.
+pub(crate) fn mount_snapshot(place: &Place) -> Result<(), Error> {
+    let (point, file) = (place.mount_point(), device_file(place));
+    refresh_size(&file)?;
+    // With `ro`, the loop device would refuse the replay of the journal.
+    run(
+        "mount",
+        &["-t", "ext4", "-o", "loop,noatime,noinit_itable"],
+        &[&file, &point],
+    )?;
+    run("mount", &["-o", "remount,ro"], &[&point]).map(drop)
+}
+
+/// Removes the folder of such a place, however far its mounts have come.
+pub(crate) fn unmount_snapshot(folder: &Path) {
+    let place = Place::new(PathBuf::new(), folder.to_owned());
+    let (point, file) = (place.mount_point(), device_file(&place));
+    for path in [&point, &file] {
+        let _ = run("umount", &["--lazy", "--no-canonicalize"], &[path]);
+    }
+    let _ = (
+        fs::remove_dir(point),
+        fs::remove_file(file),
+        fs::remove_dir(folder),
+    );
+}
+
 /// A mounted image.
 pub(crate) struct Mount {
     point: PathBuf,
@@ -169,7 +200,7 @@ impl Mount {
                 .map_err(|_| Error::ReadOnly)?;
             self.errors = errors;
         }
-        run("sync", &["-f"], &[&self.point]).map(drop)
+        flush(&self.point)
     }
 
     /// The size that the image needs, if the file system must grow. `size`: the present one.

@@ -24,6 +24,7 @@ mod pinned;
 mod primary;
 mod process;
 mod replica;
+mod snapshot;
 mod stage;
 mod tags;
 
@@ -34,6 +35,7 @@ pub use error::Error;
 pub use filesystem::size_for;
 pub use image::set_aside;
 pub use process::run;
+pub use snapshot::Snapshot;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

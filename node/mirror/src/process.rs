@@ -19,6 +19,7 @@ use crate::{
     pinned::Pinned,
     primary::Primary,
     replica::Replica,
+    snapshot::{self, Origin},
 };
 
 /// Apps that don't flush lose this much at most.
@@ -63,6 +64,7 @@ fn start(place: &Place) -> Result<Option<Arc<Helper>>, Error> {
         })
     }));
     filesystem::clean_up(place);
+    snapshot::clean_up(place);
     let (pinned, place) = Pinned::enter(place)?;
     let helper = Arc::new(Helper {
         pinned,
@@ -155,7 +157,9 @@ impl Helper {
                         let primary = self.primary.get_or_init(|| {
                             Primary::start(self.place.clone(), image, &claim, *service)
                         });
-                        device::serve(primary.clone(), &filesystem::device_file(&self.place))?;
+                        let origin = Arc::new(Origin::new(primary.clone()));
+                        device::serve(origin.clone(), &filesystem::device_file(&self.place))?;
+                        snapshot::serve(&self.place, origin)?;
                         return self.lead(primary);
                     }
                 }
