@@ -29,6 +29,8 @@ pub enum Pass {
     Ahead,
     /// The app is paused, so only reading happens. Many changes wait in this folder. Only the commit may follow.
     Paused(PathBuf),
+    /// The files are in a snapshot of their file system. Nobody waits, but the originals may have changed without new times.
+    Snapshot,
     /// Nothing is left out, and nobody waits.
     Whole,
 }
@@ -45,6 +47,8 @@ pub struct Outcome {
     pub entries: u64,
     /// The room that the volumes take.
     pub bytes: u64,
+    /// The room that the changed files take.
+    pub bytes_changed: u64,
     /// How much of them was read.
     pub bytes_read: u64,
     /// Whether they are on several file systems or subvolumes.
@@ -166,6 +170,7 @@ impl Passing<'_> {
             .map(|sum| sum.wrapping_add(mix(key, [own_version])));
         outcome.has_changes |= fate != Fate::Same;
         outcome.bytes += found.bytes;
+        outcome.bytes_changed += if fate == Fate::Same { 0 } else { found.bytes };
         outcome.entries += 1;
         outcome.spans_devices |= found
             .device
@@ -227,7 +232,7 @@ impl Passing<'_> {
         if !found.complete()? {
             return Ok(Fate::Gone);
         }
-        if matches!(self.pass, Pass::Paused(_)) {
+        if matches!(self.pass, Pass::Paused(_) | Pass::Snapshot) {
             found.entry.version = UNCERTAIN;
         }
         if is_file {

@@ -72,6 +72,16 @@ pub(crate) struct RoundOffer {
     pub(crate) data: u64,
     /// The number of another home's round from which the sender's data descends, or 0.
     pub(crate) continues: u64,
+    /// Whether no other keeper's round waits while this one prepares its standby.
+    #[serde(default)]
+    pub(crate) is_patient: bool,
+}
+
+impl RoundOffer {
+    /// A longer preparation goes on for the next round.
+    pub(crate) const fn preparation_max(&self) -> std::time::Duration {
+        std::time::Duration::from_secs(if self.is_patient { 600 } else { 20 })
+    }
 }
 
 #[derive(Serialize, Deserialize)]

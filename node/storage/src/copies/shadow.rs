@@ -54,13 +54,11 @@ impl ReservedVolumes<'_> {
         if !has_room(&self.shared.data_dir, bytes, entries) {
             return Ok(None);
         }
-        let mut session = Session::new(
-            self.shared,
-            &format!("shadow/{first}"),
-            self.volumes.clone(),
-            Default::default(),
-        );
-        session.connect_here(shadow.clone()).await?;
+        let name = format!("shadow/{first}");
+        let lock = self.shared.standby(&name).await?.lock_index().await;
+        let mut session =
+            Session::new(self.shared, &name, self.volumes.clone(), Default::default());
+        session.connect_here(shadow.clone(), lock).await?;
         session.catch_up().await?;
         self.complete(&mut session, limit).await?;
         let round = session.new_round(0);

@@ -54,6 +54,13 @@ impl Shared {
         locked(&self.mirrored).get(name).cloned()
     }
 
+    pub(crate) fn places_of_mirrors(&self) -> Vec<shoal_mirror::Place> {
+        locked(&self.mirrored)
+            .values()
+            .map(|mirror| mirror.place.clone())
+            .collect()
+    }
+
     /// Whether the replica of an image on this machine has a volume.
     pub(crate) fn has_replica_of(&self, volume: &str) -> bool {
         locked(&self.mirrored).values().any(|mirror| {

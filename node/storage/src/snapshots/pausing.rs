@@ -58,6 +58,8 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(crate) lacks_engine: bool,
     /// For how long tasks were paused so far.
     pub(crate) paused_for: Mutex<Duration>,
+    /// For how long a snapshot of their mirror was read.
+    pub(crate) read_for: Mutex<Duration>,
     _reservation: Reservation<'a>,
 }
 
@@ -80,6 +82,7 @@ impl<'a> ReservedVolumes<'a> {
 
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
+            read_for: Mutex::default(),
             _reservation,
         })
     }

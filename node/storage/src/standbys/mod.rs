@@ -4,10 +4,12 @@
 //! treats both alike. Older nodes can restore only snapshots, so copies are those until all nodes are upgraded.
 
 pub(crate) mod history;
+mod mirror_snapshot;
 pub(crate) mod origin;
 pub(crate) mod promoting;
 pub(crate) mod replacing;
 pub(crate) mod rounds;
+mod seeding;
 pub(crate) mod serving;
 pub(crate) mod session;
 mod threads;
@@ -211,6 +213,10 @@ impl Held {
         let standby = self.standby.clone();
         let done = threads::run(priority, move || work(&standby).map(|done| (locks, done))).await;
         done.map_err(|error| self.failure(shared, &error))
+    }
+
+    pub(crate) async fn lock_index(&self) -> OwnedMutexGuard<()> {
+        self.index.clone().lock_owned().await
     }
 
     /// Ends all other work with it.

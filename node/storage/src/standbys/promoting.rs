@@ -103,6 +103,7 @@ pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<b
         bytes: round.bytes,
         data: round.data,
         continues: round.number,
+        is_patient: false,
     };
     if !session.connect(&[to], &offer, 0).await.remove(0)? {
         return Err(CopyFailure::lasting(format!(

@@ -28,6 +28,10 @@ pub(crate) fn note_copied(data: &Path) {
     }
 }
 
+pub(super) fn was_copied(data: &Path) -> bool {
+    data.with_file_name(COPIED).exists()
+}
+
 pub(crate) fn mark_of(saved: &SavedVolume) -> CopyMark {
     CopyMark {
         service: saved.volume.service.clone(),
@@ -102,7 +106,7 @@ pub(crate) async fn set_aside(
         let found = found.filter(|found| {
             will_replace
                 || found.labels.contains_key(SERVICE_LABEL)
-                || found.data.with_file_name(COPIED).exists()
+                || was_copied(&found.data)
                 || CopyMark::of(&found.data).is_some()
         });
         if let Some(found) = found

@@ -14,7 +14,7 @@ use shoal_scheduler::{
 use shoal_standby::{Pass, Round};
 use tokio::time::{sleep, timeout};
 
-use super::{promoting::Descent, session::Session};
+use super::{mirror_snapshot::MirrorSnapshot, promoting::Descent, session::Session};
 use crate::{
     Shared,
     care::Care,
@@ -46,12 +46,13 @@ impl Session<'_> {
 }
 
 impl<'a> ReservedVolumes<'a> {
-    /// Also returns for each keeper whether it has room.
+    /// Also returns for each keeper whether it has room. `is_patient`: see [`RoundOffer`].
     async fn connect(
         &self,
         (name, data): (&str, u64),
         keepers: &[NodeId],
         rate: u64,
+        is_patient: bool,
     ) -> Result<(Session<'a>, Vec<Result<bool, CopyFailure>>), CopyFailure> {
         let Descent { round, aliases } = Descent::of(self.shared, super::slot_of(name));
         let mut session = Session::new(self.shared, name, self.volumes.clone(), aliases);
@@ -60,6 +61,7 @@ impl<'a> ReservedVolumes<'a> {
             bytes: session.bytes(keepers).await?,
             data,
             continues: round,
+            is_patient,
         };
         let welcomes = session.connect(keepers, &offer, rate).await;
         Ok((session, welcomes))
@@ -86,23 +88,29 @@ impl<'a> ReservedVolumes<'a> {
                 "files are changing, and the container engine does not answer".to_owned(),
             ));
         }
-        // Only many changes need that folder.
-        let paused = Pass::Paused(
-            self.shared
-                .scratch_folder()
-                .unwrap_or_else(|_| self.shared.data_dir.clone()),
-        );
+
         if let Some(frozen) = self
             .frozen(!must_meet && !session.outcome.spans_devices)
             .await
         {
-            let passed = session.pass_through(frozen.volumes.clone(), paused).await;
+            let passed = session
+                .pass_through(frozen.volumes.clone(), Pass::Snapshot)
+                .await;
             let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
             return passed.map(|_| true);
         }
         if limit.is_zero() {
             return session.pass(Pass::Whole).await.map(|_| false);
         }
+        if let Some(snapshot) = MirrorSnapshot::prepare(self, &session.outcome) {
+            return snapshot.send(session, limit).await.map(|()| true);
+        }
+        // Only many changes need that folder.
+        let paused = Pass::Paused(
+            self.shared
+                .scratch_folder()
+                .unwrap_or_else(|_| self.shared.data_dir.clone()),
+        );
         let passed = self
             .while_paused(limit, async { timeout(limit, session.pass(paused)).await })
             .await?;
@@ -121,7 +129,7 @@ impl<'a> ReservedVolumes<'a> {
     ) -> Result<(), CopyFailure> {
         let keepers = Vec::from_iter(recorded_copies(jobs).into_keys());
         let (mut session, _) = self
-            .connect((name, data_of(jobs)), &keepers, care.rate_max)
+            .connect((name, data_of(jobs)), &keepers, care.rate_max, true)
             .await?;
         if !session.keepers().is_empty() {
             session.catch_up().await?;
@@ -141,7 +149,9 @@ impl<'a> ReservedVolumes<'a> {
     ) -> Result<BTreeMap<NodeId, SnapshotResult>, CopyFailure> {
         let (recorded, data) = (recorded_copies(jobs), data_of(jobs));
         let keepers = Vec::from_iter(recorded.keys().copied());
-        let (mut session, welcomes) = self.connect((name, data), &keepers, care.rate_max).await?;
+        let (mut session, welcomes) = self
+            .connect((name, data), &keepers, care.rate_max, false)
+            .await?;
         session.recorded = recorded
             .values()
             .flatten()
@@ -278,7 +288,7 @@ pub(crate) async fn for_move(
         .min()
         .unwrap_or(0);
     let (mut session, mut welcomes) = subject
-        .connect((name, data), &[copy.to], copy.rate_max)
+        .connect((name, data), &[copy.to], copy.rate_max, !copy.is_last)
         .await?;
     if !welcomes.remove(0)? {
         return Ok(Moved::NoRoom);

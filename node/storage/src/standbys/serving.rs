@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use super::{
-    Held, history,
+    Held, history, seeding,
     threads::{self, Priority},
     upkeep,
 };
@@ -24,8 +24,6 @@ use crate::{
     wire::{self, RoundOffer, Welcome},
 };
 
-/// The home's other keepers wait meanwhile. A longer preparation goes on for the next round.
-const PREPARATION_MAX: Duration = Duration::from_secs(20);
 /// After a round has filled the disk, the home sends snapshots for this long, unless room is freed.
 const FULL_FOR: Duration = Duration::from_secs(6 * 3_600);
 /// The news of a new home may come after its call.
@@ -82,7 +80,7 @@ pub(crate) async fn serve(
         })?;
         std::mem::replace(&mut locked(&serving.held.state).session, stop.clone()).cancel();
 
-        let prepared = timeout(PREPARATION_MAX, async {
+        let prepared = timeout(offer.preparation_max(), async {
             let lock = serving.held.index.clone().lock_owned().await;
             tokio::spawn(serving.clone().prepare(offer, lock))
                 .await
@@ -180,12 +178,15 @@ impl Serving {
             ));
         }
         let locks = (index, held.files.clone().lock_owned().await);
-        Ok(Some(
-            held.work(shared, (locks, Priority::Low), Standby::prepare)
-                .await?
-                .0
-                .0,
-        ))
+        let ((index, files), ()) = held
+            .work(shared, (locks, Priority::Low), Standby::prepare)
+            .await?;
+        drop(files);
+        // In a failover, copying first would take longer than getting all from the other keeper.
+        if locked(&held.state).expected.is_some() {
+            return Ok(Some(index));
+        }
+        Ok(Some(seeding::seed(shared, held, index, offer.bytes).await))
     }
 
     /// `had`: the size of its last round.

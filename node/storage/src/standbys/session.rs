@@ -17,6 +17,7 @@ use shoal_membership::NodeId;
 use shoal_runtime::docker::disks_inside;
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use shoal_standby::{Aliases, Error, Link, Outcome, Pass, Round, Sender, Standby, Volume};
+use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::threads::{self, Priority};
@@ -29,7 +30,8 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(600);
 /// In a pause, it may be asked for digests. A silent one must not cost the others their round.
 const PAUSED_PATIENCE: Duration = Duration::from_secs(5);
-const WELCOME_TIME_MAX: Duration = Duration::from_secs(60);
+/// Beyond the time for the preparation.
+const WELCOME_TIME_MAX: Duration = Duration::from_secs(40);
 /// How many rounds the cluster's record may be behind.
 const REPLACED_MAX: usize = 16;
 
@@ -147,7 +149,9 @@ impl<'a> Session<'a> {
         let (shared, stop, patience) = (self.shared, &self.stop, &self.patience);
         let connecting = keepers.iter().copied().map(|node| async move {
             let mut call = Call::open(shared, node, &Request::Round(offer.clone())).await?;
-            let welcome = tokio::time::timeout(WELCOME_TIME_MAX, call.answer()).await;
+            let welcome =
+                tokio::time::timeout(offer.preparation_max() + WELCOME_TIME_MAX, call.answer())
+                    .await;
             let Welcome::Ready(round) =
                 welcome.map_err(|_| link_failure(shared, node, &Error::Disconnected))??
             else {
@@ -186,16 +190,12 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Connects to a standby on this machine that only the caller uses.
-    pub(crate) async fn connect_here(&mut self, standby: Standby) -> Result<(), CopyFailure> {
-        let lock = self
-            .shared
-            .standby(&self.name)
-            .await?
-            .index
-            .clone()
-            .lock_owned()
-            .await;
+    /// Connects to a standby on this machine whose files nobody reads. `lock`: that of its index.
+    pub(crate) async fn connect_here(
+        &mut self,
+        standby: Standby,
+        lock: OwnedMutexGuard<()>,
+    ) -> Result<(), CopyFailure> {
         let link = threads::run(Priority::Low, move || {
             if !standby.is_ready() || standby.apply().and_then(|()| standby.check()).is_err() {
                 standby.prepare()?;

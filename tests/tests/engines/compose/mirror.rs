@@ -23,6 +23,26 @@ fn wait_for_disks(app: &App<'_>, machine: usize, count: usize) {
     );
 }
 
+/// A round reads `a`, `large` and `z` in some order. The app counts in all three, and flushes nothing.
+fn large_files_are_copied_from_a_snapshot(app: &App<'_>) {
+    app.sh("c exec db sh -c 'yes | head -c 70000000 >/data/large'");
+    app.sh(r"c exec -d db sh -c 'cd /data; while i=$((i + 1)); do for f in a large z; do echo $i 1<>$f; done; sleep 0.01; done'");
+    app.sh("shoal snapshot create safe");
+    let counts = app.on(
+        2,
+        "cd /var/lib/docker/shoal-standbys/*/safe_*/files/safe_data; head -qn 1 a large z",
+    );
+    let counts = Vec::from_iter(counts.ok().lines().map(|line| line.parse::<u32>().unwrap()));
+    assert!(
+        counts.iter().rev().is_sorted() && counts[0] - counts[2] <= 1,
+        "{counts:?}"
+    );
+    app.soon(
+        "cd /run/shoal-volumes/*/mirrors/safe/snapshots && ls | wc -l",
+        "0",
+    );
+}
+
 #[test]
 fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off() {
     let Some(lab) = Lab::up_with(3, "LAB_DISKS", "4G") else {
@@ -110,6 +130,7 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
     app.sh("c up -d --mirror");
     write(&app, 1, "e");
     wait_for_disks(&app, 1, 3);
+    large_files_are_copied_from_a_snapshot(&app);
     lab.docker(3, &["swarm", "leave", "--force"]).ok();
     app.soon_on(
         3,

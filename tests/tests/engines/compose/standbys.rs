@@ -22,7 +22,7 @@ fn a_move_and_a_failover_rename_a_standby_and_an_edited_one_is_never_started() {
     lab.wait_for_voters();
     app.sh("c up -d --copies 2 --copy-every 10s --restore-after 10s");
     app.soon(
-        &inside("echo one >/data/row; echo x | dd of=/data/map bs=1M seek=100"),
+        &inside("echo one >/data/row; echo x | dd of=/data/map bs=1M seek=100; head -c 20000000 /dev/urandom >/data/film"),
         "",
     );
     app.soon_on(2, &format!("cat {STANDBY}/row"), "one");
@@ -33,12 +33,22 @@ fn a_move_and_a_failover_rename_a_standby_and_an_edited_one_is_never_started() {
         .trim()
         .to_owned();
     app.sh(&inside("echo two >/data/row"));
+    let received = || {
+        app.sh("awk '/^ *eth/ { sum += $2 } END { print int(sum / 1e6) }' /proc/net/dev")
+            .parse::<u64>()
+            .unwrap()
+    };
+    let before = received();
     app.sh("shoal volume move ready_db 1 m2");
     let state = inside("cat /data/row; busybox stat -c %i /data/map");
     app.soon(&state, &format!("two\n{inode}"));
 
     app.soon(&format!("cat {STANDBY}/row"), "two");
     app.soon(IS_CURRENT, "1");
+    assert!(
+        received() - before < 10,
+        "the former home has got the film again"
+    );
     let inode = app.sh(&format!("stat -c %i {STANDBY}/map"));
     app.sh("shoal node update --availability pause m3");
     lab.run(&["kill", "2"]).ok();

@@ -1,0 +1,76 @@
+//! A former home begins its standby with its outdated volumes, so that the new home sends only what has changed.
+//!
+//! They are copied. Until the standby has a whole round, they may be the only other consistent data.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use shoal_runtime::docker::CopyMark;
+use shoal_standby::{Aliases, Pass};
+use tokio::sync::OwnedMutexGuard;
+
+use super::{Held, replacing, session::Session, slot_of};
+use crate::{Shared, files, repository};
+
+/// The volumes of a slot that this machine still has. `None`: the engine does not answer.
+async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String, PathBuf>> {
+    let names = shared
+        .overview
+        .borrow()
+        .copied
+        .iter()
+        .find(|one| one.name == slot)?
+        .volumes
+        .clone();
+    let mut all = BTreeMap::new();
+    for name in names {
+        let found = shared.volume(&name).await.ok()?.filter(|one| {
+            (CopyMark::of(&one.data).is_some() || replacing::was_copied(&one.data))
+                && one.mismatch().is_none()
+        });
+        // The files below a mirror's mount point are from the day on which it began.
+        let files = found.map(|one| match one.is_mirrored() {
+            true => one.folder().unwrap_or(one.data),
+            false => one.contents(),
+        });
+        all.extend(files.filter(|path| path.exists()).map(|path| (name, path)));
+    }
+    Some(all)
+}
+
+/// Fills an empty standby. That makes no round, so nothing ever starts from these files. `bytes`: the size of the present data.
+pub(super) async fn seed(
+    shared: &Shared,
+    held: &Held,
+    index: OwnedMutexGuard<()>,
+    bytes: u64,
+) -> OwnedMutexGuard<()> {
+    let volumes = Vec::from_iter(
+        outdated_volumes(shared, slot_of(&held.name))
+            .await
+            .unwrap_or_default(),
+    );
+    if volumes.is_empty() || !repository::entries(&held.standby.files()).is_empty() {
+        return index;
+    }
+    // The old files may have nothing in common with the new ones, and are deleted last.
+    let room = files::free_bytes(held.standby.folder())
+        .unwrap_or(0)
+        .saturating_sub(bytes);
+    if !Session::survey(shared, volumes.clone())
+        .await
+        .is_ok_and(|found| found.bytes + files::SPARE_BYTES < room)
+    {
+        return index;
+    }
+    let stop = crate::locked(&held.state).readers.clone();
+    let mut session = Session::new(shared, &held.name, volumes, Aliases::default());
+    let copying = async {
+        session.connect_here(held.standby.clone(), index).await?;
+        session.pass(Pass::Whole).await?;
+        session.finish_one(None).await
+    };
+    if let Some(Err(failure)) = stop.run_until_cancelled(copying).await {
+        tracing::warn!(standby = %held.name, error = %failure.reason, "can't begin a standby with this machine's outdated files: the home sends the rest");
+    }
+    held.lock_index().await
+}
