@@ -10,6 +10,7 @@
 //! then with 100 containers on one network. This needs root and everything that `tests/lab check` asks for.
 //! With `--volumes`, it measures moves of containers and their volumes on such machines. With `--copies`, it measures
 //! their copies, and a shared volume. With `--pauses`, it measures how long a snapshot of many files pauses their task.
+//! With `--mirror`, it measures the pauses, a move and a power cut of a large mirrored app.
 //! With `--status`, it compares `shoal status` with `shoal service ls`.
 
 #![allow(
@@ -20,6 +21,7 @@
 
 mod copies;
 mod idle;
+mod mirror;
 mod pauses;
 mod status;
 mod volumes;
@@ -65,6 +67,9 @@ fn main() {
     }
     if std::env::args().any(|argument| argument == "--pauses") {
         return pauses::measure();
+    }
+    if std::env::args().any(|argument| argument == "--mirror") {
+        return mirror::measure();
     }
     if std::env::args().any(|argument| argument == "--status") {
         return status::measure();

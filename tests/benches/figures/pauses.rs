@@ -1,15 +1,15 @@
-//! Measures how long a snapshot of many files pauses their task, beside the released version.
+//! Measures how long a snapshot of many files pauses their task.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
-use shoal_tests::{LAB_IMAGE, Lab, earlier_binary, shoal_binary, within};
+use shoal_tests::{LAB_IMAGE, Lab, within};
 
 use super::{STARTED, print_row, shown};
 
 const SNAPSHOTS: usize = 5;
 
 pub(super) fn measure() {
-    let Some((released, lab)) = earlier_binary().zip(Lab::up(2)) else {
+    let Some(lab) = Lab::up(2) else {
         return;
     };
     let stack = format!(
@@ -20,35 +20,22 @@ volumes:
     );
     lab.deploy(1, "app", &stack);
     lab.wait_until_settled("app_db", 1, &[1], STARTED);
-    let [before, now] =
-        [&released, &shoal_binary()].map(|program| median_pause(&lab, program, 300));
-    let figure = format!(
-        "{}, released version {}, ratio {:.2}",
-        shown(now),
-        shown(before),
-        now.div_duration_f64(before)
-    );
-    print_row("pause with 300,000 files", &figure);
-    print_row(
-        "pause with 1,000,000 files",
-        &shown(median_pause(&lab, &shoal_binary(), 1_000)),
-    );
+    for (files, folders) in [("300,000", 300), ("1,000,000", 1_000)] {
+        print_row(
+            &format!("pause with {files} files"),
+            &shown(median_pause(&lab, folders)),
+        );
+    }
 }
 
-/// Fills the volume with folders of 1,000 empty files, and lets this program copy it. The engine's events tell the pauses.
-fn median_pause(lab: &Lab, program: &Path, folders: u32) -> Duration {
+/// Fills the volume with folders of 1,000 empty files, and lets the agent copy it. The engine's events tell the pauses.
+fn median_pause(lab: &Lab, folders: u32) -> Duration {
     lab.run(&["end", "1"]).ok();
     let fill = format!(
         "cd /var/lib/docker/volumes/app_data/_data; for d in $(seq {folders}); do [ -d $d ] || (mkdir $d; cd $d; touch $(seq 1000)); done; date +%s"
     );
     let since = lab.run(&["run", "1", "sh", "-c", &fill]).ok().to_owned();
-    assert!(
-        lab.background(&["agent", "1"])
-            .env("SHOAL", program)
-            .status()
-            .expect("the lab's script starts")
-            .success()
-    );
+    lab.run(&["agent", "1"]).ok();
     within(Duration::from_secs(1_800), "snapshots", || {
         std::thread::sleep(Duration::from_secs(5));
         let events = lab.engine(
