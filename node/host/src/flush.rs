@@ -20,7 +20,7 @@ const BATCH: usize = 8_192;
 /// File systems round times by up to this much.
 const ROUNDING: Duration = Duration::from_secs(2);
 /// A file that has not changed for this long has no dirty pages.
-pub const SETTLED_AFTER: Duration = Duration::from_secs(3_600);
+const SETTLED_AFTER: Duration = Duration::from_secs(3_600);
 
 /// Flushes a file, or a folder with all in it except other mounts, and its name.
 ///
@@ -48,9 +48,14 @@ pub fn changes(top: &Path, since: Duration) -> io::Result<()> {
     each(&Vec::from_iter(top.parent().map(Path::to_owned)))
 }
 
-/// Flushes the files of a running app. The next write through a memory map then changes a file's times again.
-pub fn dirty_pages(top: &Path) -> io::Result<()> {
-    let since = wall_time::now().saturating_sub(SETTLED_AFTER);
+/// The time since 1970 before which all changes have reached their disks.
+#[must_use]
+pub fn settled_until() -> Duration {
+    wall_time::now().saturating_sub(SETTLED_AFTER)
+}
+
+/// Flushes the changed files of a running app. The next write through a memory map then changes a file's times again.
+pub fn dirty_pages(top: &Path, since: Duration) -> io::Result<()> {
     in_batches(
         &top.canonicalize()?,
         |found| found.is_file() && found.len() > 0 && has_changed(found, since),
@@ -58,7 +63,7 @@ pub fn dirty_pages(top: &Path) -> io::Result<()> {
     )
 }
 
-/// Flushes the name of a folder that was renamed, the files beside it, and the name of the folder above.
+/// Flushes the name of a folder that was renamed, what is directly beside it, and the name of the folder above.
 pub fn surroundings(folder: &Path) -> io::Result<()> {
     let above = folder.with_file_name("").canonicalize()?;
     let beside = fs::read_dir(&above)?.map(|entry| Ok(entry?.path()));

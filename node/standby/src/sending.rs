@@ -29,8 +29,8 @@ pub enum Pass {
     Ahead,
     /// The app is paused, so only reading happens. Many changes wait in this folder. Only the commit may follow.
     Paused(PathBuf),
-    /// The files are in a snapshot of their file system. Nobody waits, but the originals may have changed without new times.
-    Snapshot,
+    /// Like [`Self::Whole`], but the next pass compares these files again. For a snapshot or an old copy, whose times prove nothing about the app's files.
+    Uncertain,
     /// Nothing is left out, and nobody waits.
     Whole,
 }
@@ -49,7 +49,7 @@ pub struct Outcome {
     pub bytes: u64,
     /// The room that the changed files take.
     pub bytes_changed: u64,
-    /// How much of them was read.
+    /// How much of the volumes was read.
     pub bytes_read: u64,
     /// Whether they are on several file systems or subvolumes.
     pub spans_devices: bool,
@@ -232,7 +232,7 @@ impl Passing<'_> {
         if !found.complete()? {
             return Ok(Fate::Gone);
         }
-        if matches!(self.pass, Pass::Paused(_) | Pass::Snapshot) {
+        if matches!(self.pass, Pass::Paused(_) | Pass::Uncertain) {
             found.entry.version = UNCERTAIN;
         }
         if is_file {

@@ -157,6 +157,22 @@ pub(super) struct Fingerprint {
 
 impl Fingerprint {
     pub(super) fn of(folders: &[PathBuf]) -> io::Result<Self> {
+        for folder in folders {
+            match flush::dirty_pages(folder, flush::settled_until()) {
+                // Reads still find what such a disk has not taken.
+                Err(error)
+                    if matches!(
+                        error.raw_os_error(),
+                        Some(libc::EROFS | libc::ENOSPC | libc::EIO)
+                    ) => {}
+                flushed => flushed?,
+            }
+        }
+        Self::of_unused(folders)
+    }
+
+    /// The same for files to which no task writes.
+    pub(super) fn of_unused(folders: &[PathBuf]) -> io::Result<Self> {
         let recent = wall_time::now().saturating_sub(ROUNDING).as_secs()
             ..=wall_time::now().saturating_add(ROUNDING).as_secs();
         let mut all = Self {
@@ -167,15 +183,6 @@ impl Fingerprint {
             has_raw_links: false,
         };
         for folder in folders {
-            match flush::dirty_pages(folder) {
-                // Reads still find what such a disk has not taken.
-                Err(error)
-                    if matches!(
-                        error.raw_os_error(),
-                        Some(libc::EROFS | libc::ENOSPC | libc::EIO)
-                    ) => {}
-                flushed => flushed?,
-            }
             let top = fs::metadata(folder)?;
             let mut add = |path: &Path, metadata: &Metadata, _| {
                 let state = (
@@ -219,7 +226,7 @@ pub(super) fn raw_target(link: &Path) -> Option<PathBuf> {
 /// Gives a new ctime to each file that has changed since a time, so that restic reads the file again. A write through a
 /// memory map changes no time if its page is dirty already. So restic may have read such a file between two writes.
 pub(super) fn renew_changed(folder: &Path, since: Duration) -> io::Result<()> {
-    flush::dirty_pages(folder)?;
+    flush::dirty_pages(folder, since)?;
     walk(folder, |path, metadata, _| {
         if metadata.is_file() && changed_at(metadata) >= since.saturating_sub(ROUNDING).as_secs() {
             let (now, keep) = (&TimeSpec::UTIME_NOW, &TimeSpec::UTIME_OMIT);
@@ -260,7 +267,7 @@ impl Checkpoint {
         let (wall, at, mut folders) = (wall_time::now(), Instant::now(), HashSet::new());
 
         if has_writers {
-            flush::dirty_pages(folder)?;
+            flush::dirty_pages(folder, flush::settled_until())?;
         }
         let is_steady =
             |earlier: &&Self| (earlier.wall + (at - earlier.at)).abs_diff(wall) < ROUNDING / 2;

@@ -72,7 +72,7 @@ pub(crate) struct RoundOffer {
     pub(crate) data: u64,
     /// The number of another home's round from which the sender's data descends, or 0.
     pub(crate) continues: u64,
-    /// Whether no other keeper's round waits while this one prepares its standby.
+    /// Set if the home can wait long, because it holds up no other keeper.
     #[serde(default)]
     pub(crate) is_patient: bool,
 }

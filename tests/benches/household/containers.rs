@@ -1,6 +1,7 @@
 //! Finds the main processes of the apps' containers, to notice each kind of restart.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use shoal_tests::{Lab, site::Site};
 
@@ -46,4 +47,21 @@ impl Containers {
 fn start_time(pid: &str) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()
+}
+
+/// When each container on these machines was started, by its name.
+pub(crate) fn starts(lab: &Lab, machines: &[usize]) -> Vec<(String, Instant)> {
+    let script = "docker -H $ENGINE ps -aq | xargs -r docker -H $ENGINE inspect -f '{{.Name}} {{.State.StartedAt}}'";
+    let said = String::from_iter(machines.iter().map(|machine| {
+        lab.run(&["run", &machine.to_string(), "sh", "-c", script])
+            .out
+    }));
+    Vec::from_iter(said.lines().filter_map(|line| {
+        let (name, at) = line.strip_prefix('/')?.split_once(' ')?;
+        let age = jiff::Timestamp::now().duration_since(at.parse().ok()?);
+        Some((
+            name.to_owned(),
+            Instant::now().checked_sub(age.unsigned_abs())?,
+        ))
+    }))
 }

@@ -13,7 +13,7 @@ use shoal_tests::{
 use crate::{
     apps::{EATER, SHARING},
     client::{Client, GAP},
-    cluster, costs,
+    cluster, containers, costs,
     home::{FIRST, Home, MACHINES, until},
     side::Side,
 };
@@ -147,14 +147,21 @@ fn cut_power(home: &mut Home, course: &mut Course) {
     let peaks = costs::agents_during(lab, &ALL[1..], || {
         until(patience, || movable.iter().all(|one| back(one).is_some()));
     });
-    let times = Vec::from_iter(
-        movable
+    let starts = containers::starts(lab, &ALL[1..]);
+    let times = Vec::from_iter(movable.iter().filter_map(|one| {
+        let own = starts
             .iter()
-            .filter_map(|one| Some(format!("{} {:.0?}", one.app.name, back(one)?))),
-    );
+            .filter(|(name, at)| name.starts_with(one.app.name) && *at > cut);
+        let start = own.map(|(_, at)| *at - cut).min()?;
+        Some(format!(
+            "{} {start:.0?} and {:.0?}",
+            one.app.name,
+            back(one)?
+        ))
+    }));
     course.waited = cut.elapsed();
     home.record(format!(
-        "First answers after the power cut: {}. Peaks of the agents: {peaks}.",
+        "First start of a container and first answer after the power cut: {}. Peaks of the agents: {peaks}.",
         times.join(", ")
     ));
 }

@@ -56,6 +56,8 @@ impl Origin {
             saved: BTreeMap::new(),
         }));
         let new = Arc::new(Blocks { image, size, store });
+        // This fails if there is no room.
+        new.save(0..0)?;
         all.retain(|one| one.upgrade().is_some_and(|one| one.check().is_ok()));
         all.push(Arc::downgrade(&new));
         Ok(new)

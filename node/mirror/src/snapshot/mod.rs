@@ -55,7 +55,13 @@ impl Snapshot {
 
     fn step(&self, limit: Duration) -> io::Result<PathBuf> {
         (&self.0).write_all(b"\n")?;
-        control::receive_within::<Result<_, String>>(&self.0, limit)?.map_err(io::Error::other)
+        match control::receive_within::<Result<_, String>>(&self.0, limit) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("the disks need more than {} s", limit.as_secs()),
+            )),
+            answer => answer?.map_err(io::Error::other),
+        }
     }
 }
 

@@ -205,3 +205,17 @@ fn damaged_messages_write_nothing_outside() {
     }
     assert_outside_untouched(&pair);
 }
+
+#[test]
+fn files_of_an_uncertain_pass_are_compared_again_and_not_sent_again() {
+    let mut pair = Pair::new();
+    pair.sh("yes | head -c 1000000 >db");
+    pair.round_with(&[Pass::Uncertain], || {}).unwrap();
+    for read in [1_000_000, 0] {
+        pair.round().unwrap();
+        assert_eq!(
+            (pair.outcome.bytes_read, pair.sent.len() < 2_000),
+            (read, true)
+        );
+    }
+}

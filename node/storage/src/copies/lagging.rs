@@ -6,7 +6,7 @@ use shoal_scheduler::volume::{SnapshotJob, SnapshotWork, short_id};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Shared, care::Care, locked, snapshots::pausing::ReservedVolumes};
+use crate::{Shared, care::Care, snapshots::pausing::ReservedVolumes};
 
 /// The wait after such a round is at least so many times as long as its pause.
 const WAIT_PER_PAUSE: u32 = 100;
@@ -57,7 +57,7 @@ pub(super) async fn catch_up(
         let mut wait = every / 10;
         while timeout(wait, caught_up.cancelled()).await.is_err() {
             let _ = subject.round(name, &current, &for_current, false).await;
-            wait = every.max(std::mem::take(&mut *locked(&subject.paused_for)) * WAIT_PER_PAUSE);
+            wait = every.max(subject.take_burden() * WAIT_PER_PAUSE);
         }
     };
     tokio::join!(sending, rounds);

@@ -154,7 +154,9 @@ pub(crate) async fn fetch(
             .map_err(failure)?;
         let (folder, label) = (partial.data.clone(), label.to_owned());
         Ok(files::blocking(move || {
-            flush::tree(&folder).and_then(|()| fs::write(folder.join(FETCHED), label))
+            flush::tree(&folder)?;
+            fs::write(folder.join(FETCHED), label)?;
+            flush::tree(&folder.join(FETCHED))
         })
         .await
         .map_err(failure)?)

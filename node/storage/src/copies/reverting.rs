@@ -280,7 +280,7 @@ async fn rewrite(
     Differences { surplus, times, .. }: Differences,
 ) -> io::Result<()> {
     // An interrupted attempt may have left unflushed changes, too.
-    let began = shoal_host::wall_time::now().saturating_sub(flush::SETTLED_AFTER);
+    let since = flush::settled_until();
     let mut restored = BTreeMap::from_iter(times);
     let restored = files::blocking(move || {
         for path in surplus {
@@ -303,7 +303,7 @@ async fn rewrite(
         if fetched.join(&name).exists() {
             rsync::overwrite(&fetched.join(name), &folder).await?;
         }
-        files::blocking(move || flush::changes(&folder, began)).await?;
+        files::blocking(move || flush::changes(&folder, since)).await?;
     }
     Ok(())
 }

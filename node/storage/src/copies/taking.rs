@@ -34,8 +34,7 @@ const SLOWER_KEEPER_MAX: Duration = Duration::from_secs(60);
 const BEGIN_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long a first copy that has lost all its keepers waits for one of them.
 const KEEPER_RETURN_MAX: Duration = Duration::from_secs(30);
-/// Reading a snapshot of a mirror slows its app down. For `pause_share`, so many seconds of that count as a pause of one.
-const READING_PER_PAUSE: u32 = 10;
+
 /// Data counts as new for this long.
 const NEW_FOR: Duration = Duration::from_secs(120);
 /// After this time, the fingerprint of files that no longer change is certain.
@@ -119,26 +118,18 @@ pub(super) async fn take(
         Some(last) => return vec![Err(last.failure.clone()); jobs.len()],
         None => (settings, false),
     };
-    let (taken, pause, reading) = match reserve(shared, &jobs[0]).await {
+    let (taken, pause, burden) = match reserve(shared, &jobs[0]).await {
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
             let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
-            (
-                taken,
-                *locked(&subject.paused_for),
-                *locked(&subject.read_for),
-            )
+            let pause = *locked(&subject.paused_for);
+            (taken, pause, subject.take_burden())
         }
         Err(failure) => (Err(failure), Duration::ZERO, Duration::ZERO),
     };
     let results = taken.unwrap_or_else(|failure| vec![Err(failure); jobs.len()]);
-    tracing::debug!(%slot, ?pause, ?reading, "a round of copies has ended");
-    shared
-        .tell(Finding::Paused(
-            slot.clone(),
-            pause + reading / READING_PER_PAUSE,
-        ))
-        .await;
+    tracing::debug!(%slot, ?pause, ?burden, "a round of copies has ended");
+    shared.tell(Finding::Paused(slot.clone(), burden)).await;
     if let Some(request) = request {
         reply(shared, request, jobs, results.clone()).await;
     }

@@ -321,7 +321,7 @@ impl Volumes<'_> {
         let (needed, disk) = self
             .with_files(name, move |_| {
                 Ok((
-                    files::Fingerprint::of(&[source])?,
+                    files::Fingerprint::of_unused(&[source])?,
                     rustix::fs::statvfs(point)?,
                 ))
             })

@@ -244,9 +244,12 @@ impl ReservedVolumes<'_> {
         let storing = async {
             let began = Instant::now();
             // After a flush, the next write through a memory map changes the file's times, so the next snapshot has it.
-            timeout(limit, self.for_each_folder(flush::dirty_pages))
-                .await
-                .map_err(|_| long_pause(limit))??;
+            timeout(
+                limit,
+                self.for_each_folder(move |folder| flush::dirty_pages(folder, started)),
+            )
+            .await
+            .map_err(|_| long_pause(limit))??;
             store(targets, &run, limit.saturating_sub(began.elapsed())).await;
             Ok(before)
         };

@@ -20,6 +20,8 @@ use crate::{
     wire::{Seat, Stage},
 };
 
+/// Reading a snapshot of a mirror slows its app down. So many seconds of that count as a pause of one.
+const READING_PER_PAUSE: u32 = 10;
 /// Time limit for the command before a snapshot.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 
@@ -85,6 +87,13 @@ impl<'a> ReservedVolumes<'a> {
             read_for: Mutex::default(),
             _reservation,
         })
+    }
+
+    /// The time that counts against `pause_share` since the last call.
+    pub(crate) fn take_burden(&self) -> Duration {
+        let [paused, read] =
+            [&self.paused_for, &self.read_for].map(|time| std::mem::take(&mut *locked(time)));
+        paused + read / READING_PER_PAUSE
     }
 
     /// Does some work with the folder of each volume, on a thread that may wait.

@@ -4,10 +4,11 @@
 //! none of these snapshots. All of this blocks.
 
 use std::{
-    fs::{self, File},
-    io,
+    fs, io,
     path::{Path, PathBuf},
 };
+
+use shoal_host::flush;
 
 use crate::{files, repository};
 
@@ -17,7 +18,7 @@ const FOLDER: &str = ".set-aside";
 /// Notes that a snapshot has data that was set aside.
 pub(crate) fn note(copies: &Path, id: &str) -> io::Result<()> {
     fs::create_dir_all(copies.join(FOLDER).join(id))?;
-    File::open(copies.join(FOLDER))?.sync_all()
+    flush::surroundings(&copies.join(FOLDER).join(id))
 }
 
 /// For each such snapshot of a repository, the folder for the second names.
@@ -42,6 +43,7 @@ pub(super) fn keep(copies: &Path, name: &str) -> io::Result<()> {
             }
             Ok(false)
         })?;
+        flush::tree(&place)?;
         tracing::warn!(folder = %place.display(), "a damaged copy has data that was set aside: if the repair loses that snapshot, its remains stay in this folder");
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -62,24 +62,28 @@ impl<'a> MirrorSnapshot<'a> {
             })
     }
 
-    /// `limit`: that of the pause.
-    pub(super) async fn send(
-        self,
-        session: &mut Session<'_>,
-        limit: Duration,
-    ) -> Result<(), CopyFailure> {
+    /// Returns the folder with the snapshot. `limit`: that of the pause.
+    pub(super) async fn take(&self, limit: Duration) -> Result<PathBuf, CopyFailure> {
         let taking = self.step(move |snapshot| snapshot.take(limit));
         self.subject
             .while_paused(limit, taking)
             .await?
             .ok_or_else(restarted)??;
-        let (began, top) = (Instant::now(), self.step(Snapshot::mount).await?);
+        self.step(Snapshot::mount).await
+    }
+
+    pub(super) async fn send(
+        self,
+        top: &Path,
+        session: &mut Session<'_>,
+    ) -> Result<(), CopyFailure> {
+        let began = Instant::now();
         let volumes = self
             .volumes
             .iter()
             .map(|(name, path)| (name.clone(), top.join(path)));
         let passed = session
-            .pass_through(volumes.collect(), Pass::Snapshot)
+            .pass_through(volumes.collect(), Pass::Uncertain)
             .await;
         *locked(&self.subject.read_for) += began.elapsed();
         self.step(Snapshot::check).await.and(passed).map(drop)

@@ -45,9 +45,10 @@ pub(crate) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Resu
     let note = note_of(shared, slot);
     note.parent().map_or(Ok(()), fs::create_dir_all)?;
     fs::write(
-        note,
+        &note,
         origin.map(|hash| hash.to_string()).unwrap_or_default(),
-    )
+    )?;
+    shoal_host::flush::tree(&note)
 }
 
 pub(crate) fn noted(shared: &Shared, slot: &str) -> Option<u64> {
@@ -86,7 +87,7 @@ pub(super) async fn is_continued(
     Session::survey(shared, volumes)
         .await
         .is_ok_and(|own| own.fingerprint == Some(origin))
-        || files::blocking(move || Fingerprint::of(&folders))
+        || files::blocking(move || Fingerprint::of_unused(&folders))
             .await
             .is_ok_and(|own| own.hash == Some(origin))
 }

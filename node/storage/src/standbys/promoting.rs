@@ -72,6 +72,7 @@ pub(crate) async fn bring(
     }
     let expecting = Expecting(shared.standby(repository::split(copy)?.0).await?);
     locked(&expecting.0.state).expected = Some(keeper);
+    std::mem::take(&mut locked(&expecting.0.state).readers).cancel();
     wire::ask(
         shared,
         keeper,
@@ -287,8 +288,8 @@ fn within_reach(standby: &Standby, source: PathBuf, target: &Path) -> io::Result
     fs::create_dir_all(&probe)?;
     match fs::rename(probe, &near) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            let needed =
-                files::Fingerprint::of(std::slice::from_ref(&source))?.bytes + files::SPARE_BYTES;
+            let needed = files::Fingerprint::of_unused(std::slice::from_ref(&source))?.bytes
+                + files::SPARE_BYTES;
             if files::free_bytes(&target.with_file_name(""))? < needed {
                 return Err(io::Error::other(format!(
                     "the disk for volumes lacks room for {} MiB",

@@ -18,6 +18,7 @@ use super::{mirror_snapshot::MirrorSnapshot, promoting::Descent, session::Sessio
 use crate::{
     Shared,
     care::Care,
+    locked,
     snapshots::pausing::{ReservedVolumes, long_pause, restarted},
     wire::RoundOffer,
 };
@@ -94,7 +95,7 @@ impl<'a> ReservedVolumes<'a> {
             .await
         {
             let passed = session
-                .pass_through(frozen.volumes.clone(), Pass::Snapshot)
+                .pass_through(frozen.volumes.clone(), Pass::Uncertain)
                 .await;
             let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
             return passed.map(|_| true);
@@ -103,7 +104,15 @@ impl<'a> ReservedVolumes<'a> {
             return session.pass(Pass::Whole).await.map(|_| false);
         }
         if let Some(snapshot) = MirrorSnapshot::prepare(self, &session.outcome) {
-            return snapshot.send(session, limit).await.map(|()| true);
+            match snapshot.take(limit).await {
+                Ok(top) => return snapshot.send(&top, session).await.map(|()| true),
+                Err(failure) if must_meet || *locked(&self.paused_for) >= limit => {
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    tracing::warn!(error = %failure.reason, "a mirrored app is paused for a whole pass")
+                }
+            }
         }
         // Only many changes need that folder.
         let paused = Pass::Paused(

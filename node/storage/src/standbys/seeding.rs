@@ -1,6 +1,6 @@
 //! A former home begins its standby with its outdated volumes, so that the new home sends only what has changed.
 //!
-//! They are copied. Until the standby has a whole round, they may be the only other consistent data.
+//! They are copied, and not moved. Until the standby has a whole round, they may be the only other consistent data.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -27,7 +27,7 @@ async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String
             (CopyMark::of(&one.data).is_some() || replacing::was_copied(&one.data))
                 && one.mismatch().is_none()
         });
-        // The files below a mirror's mount point are from the day on which it began.
+        // The image is not mounted here. The volume still has its files from before the mirror.
         let files = found.map(|one| match one.is_mirrored() {
             true => one.folder().unwrap_or(one.data),
             false => one.contents(),
@@ -66,7 +66,8 @@ pub(super) async fn seed(
     let mut session = Session::new(shared, &held.name, volumes, Aliases::default());
     let copying = async {
         session.connect_here(held.standby.clone(), index).await?;
-        session.pass(Pass::Whole).await?;
+        // After a power cut, or on a failing disk, a file may have its old times and other contents.
+        session.pass(Pass::Uncertain).await?;
         session.finish_one(None).await
     };
     if let Some(Err(failure)) = stop.run_until_cancelled(copying).await {

@@ -88,7 +88,7 @@ pub(crate) async fn serve(
         });
         let busy = || {
             CopyFailure::interruption(format!(
-                "{} is still reading its standby",
+                "{} is still preparing its standby",
                 shared.own_name()
             ))
         };

@@ -31,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// In a pause, it may be asked for digests. A silent one must not cost the others their round.
 const PAUSED_PATIENCE: Duration = Duration::from_secs(5);
 /// Beyond the time for the preparation.
-const WELCOME_TIME_MAX: Duration = Duration::from_secs(40);
+const WELCOME_MARGIN: Duration = Duration::from_secs(40);
 /// How many rounds the cluster's record may be behind.
 const REPLACED_MAX: usize = 16;
 
@@ -150,8 +150,7 @@ impl<'a> Session<'a> {
         let connecting = keepers.iter().copied().map(|node| async move {
             let mut call = Call::open(shared, node, &Request::Round(offer.clone())).await?;
             let welcome =
-                tokio::time::timeout(offer.preparation_max() + WELCOME_TIME_MAX, call.answer())
-                    .await;
+                tokio::time::timeout(offer.preparation_max() + WELCOME_MARGIN, call.answer()).await;
             let Welcome::Ready(round) =
                 welcome.map_err(|_| link_failure(shared, node, &Error::Disconnected))??
             else {
