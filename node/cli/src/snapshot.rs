@@ -1,6 +1,7 @@
 //! `shoal snapshot`: makes, lists, restores and removes the snapshots that machines keep as copies of volumes.
 
 pub(crate) mod file;
+mod mirrored;
 pub(crate) mod restore;
 
 use std::collections::BTreeMap;

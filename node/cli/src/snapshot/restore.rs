@@ -31,7 +31,9 @@ impl Fetched {
     pub(crate) async fn put_in_place(self, session: &mut Session) -> Result<(), CliError> {
         let first = self.specs.first().map(restoring::read).unwrap_or_default();
         let app = App::ready(session, first.stack().unwrap_or(&first.name)).await?;
-        restoring::put_in_place(session, &app, &self.restores, &[]).await
+        let redundant = super::mirrored::redundant(session, &self.restores).await?;
+        restoring::put_in_place(session, &app, &self.restores, &[]).await?;
+        super::mirrored::wait(session, &self.restores, &redundant).await
     }
 
     pub(crate) async fn discard(self, session: &Session) {
