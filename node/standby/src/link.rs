@@ -208,12 +208,12 @@ impl Link {
                     .is_none_or(|known| known.version != version))
     }
 
-    /// Notes that an entry still exists.
-    pub(crate) fn keep(&mut self, key: u64) {
+    /// Notes that an entry still exists. The keeper may know only its inode on an earlier home.
+    pub(crate) fn keep(&mut self, key: u64, inode: u32) {
         self.baseline
             .known
             .entry(key)
-            .and_modify(|known| known.is_seen = true);
+            .and_modify(|known| (known.is_seen, known.inode) = (true, inode));
     }
 
     /// Whether sending a file now would hardly shorten a pause in which it has changed again.

@@ -179,7 +179,9 @@ impl Passing<'_> {
             self.lost_folders.insert(key);
             return Ok(());
         }
-        self.links.iter_mut().for_each(|link| link.keep(key));
+        self.links
+            .iter_mut()
+            .for_each(|link| link.keep(key, found.entry.inode));
         if let Some(inode) = found.shared {
             self.first_names.entry(inode).or_insert((found.entry, fate));
         }

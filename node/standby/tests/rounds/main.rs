@@ -219,3 +219,19 @@ fn files_of_an_uncertain_pass_are_compared_again_and_not_sent_again() {
         );
     }
 }
+
+#[test]
+fn a_new_home_reads_no_unchanged_file_and_sends_no_renamed_one() {
+    let mut pair = Pair::new();
+    pair.sh("mkdir old; yes | head -c 1000000 >old/film");
+    pair.round().unwrap();
+    pair.aliases = pair.standby.aliases().unwrap().to_bytes();
+    pair.sh("cd ..; cp -a $0 second; mv home former; mv $0 home; mv second $0");
+    pair.baseline = Default::default();
+    pair.round().unwrap();
+    assert_eq!(pair.outcome.bytes_read, 0);
+    pair.sh("mv old new");
+    pair.round().unwrap();
+    assert!(pair.sent.len() < 2_000, "{}", pair.sent.len());
+    pair.assert_has(&pair.home());
+}

@@ -17,6 +17,7 @@ pub(crate) struct Pair {
     pub(crate) top: tempfile::TempDir,
     pub(crate) standby: Standby,
     pub(crate) baseline: Baseline,
+    pub(crate) aliases: Vec<u8>,
     /// What the last round has sent, and what its last pass has found.
     pub(crate) sent: Vec<u8>,
     pub(crate) outcome: Outcome,
@@ -92,6 +93,7 @@ impl Pair {
             standby: Standby::at(top.path().join("keeper/standby")),
             top,
             baseline: Baseline::default(),
+            aliases: Vec::new(),
             sent: Vec::new(),
             outcome: Outcome::default(),
             clock: || now() + Duration::from_secs(60),
@@ -161,7 +163,7 @@ impl Pair {
                 Default::default(),
             )],
             links: vec![link],
-            aliases: Default::default(),
+            aliases: shoal_standby::Aliases::from_bytes(&self.aliases),
             clock: self.clock,
         };
         for pass in passes {

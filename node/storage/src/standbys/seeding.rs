@@ -2,14 +2,17 @@
 //!
 //! They are copied, and not moved. Until the standby has a whole round, they may be the only other consistent data.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use shoal_runtime::docker::CopyMark;
 use shoal_standby::{Aliases, Pass};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{Held, replacing, session::Session, slot_of};
-use crate::{Shared, files, repository};
+use crate::{Shared, files, locked, repository};
+
+/// The file in the folder of a standby that is being filled.
+const BEGUN: &str = "seeding";
 
 /// The volumes of a slot that this machine still has. `None`: the engine does not answer.
 async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String, PathBuf>> {
@@ -44,25 +47,34 @@ pub(super) async fn seed(
     index: OwnedMutexGuard<()>,
     bytes: u64,
 ) -> OwnedMutexGuard<()> {
+    let (note, is_failover) = (
+        held.standby.folder().join(BEGUN),
+        locked(&held.state).expected.is_some(),
+    );
+    let was_begun = fs::remove_file(&note).is_ok() && held.standby.newest_round().is_none();
+    // In a failover, copying first would take longer than getting all from the other keeper.
+    if is_failover || !(was_begun || repository::entries(&held.standby.files()).is_empty()) {
+        return index;
+    }
     let volumes = Vec::from_iter(
         outdated_volumes(shared, slot_of(&held.name))
             .await
             .unwrap_or_default(),
     );
-    if volumes.is_empty() || !repository::entries(&held.standby.files()).is_empty() {
-        return index;
-    }
     // The old files may have nothing in common with the new ones, and are deleted last.
     let room = files::free_bytes(held.standby.folder())
         .unwrap_or(0)
         .saturating_sub(bytes);
-    if !Session::survey(shared, volumes.clone())
-        .await
-        .is_ok_and(|found| found.bytes + files::SPARE_BYTES < room)
+    if volumes.is_empty()
+        || !Session::survey(shared, volumes.clone())
+            .await
+            .is_ok_and(|found| found.bytes + files::SPARE_BYTES < room)
     {
         return index;
     }
-    let stop = crate::locked(&held.state).readers.clone();
+    // Without the note, the home sends the rest after a crash.
+    let _ = fs::write(&note, "");
+    let stop = locked(&held.state).readers.clone();
     let mut session = Session::new(shared, &held.name, volumes, Aliases::default());
     let copying = async {
         session.connect_here(held.standby.clone(), index).await?;
@@ -72,6 +84,9 @@ pub(super) async fn seed(
     };
     if let Some(Err(failure)) = stop.run_until_cancelled(copying).await {
         tracing::warn!(standby = %held.name, error = %failure.reason, "can't begin a standby with this machine's outdated files: the home sends the rest");
+    }
+    if !shared.stop.is_cancelled() {
+        let _ = fs::remove_file(note);
     }
     held.lock_index().await
 }

@@ -169,23 +169,18 @@ impl Serving {
             }
             tracing::warn!(standby = %held.name, error = %failure.reason, "can't keep the last round of an earlier home in the history");
         }
-        if held.standby.is_ready() {
+        let index = if held.standby.is_ready() {
             let keeper = self.clone();
-            return Ok(Some(
-                held.work(shared, (index, Priority::Low), move |_| keeper.apply())
-                    .await?
-                    .0,
-            ));
-        }
-        let locks = (index, held.files.clone().lock_owned().await);
-        let ((index, files), ()) = held
-            .work(shared, (locks, Priority::Low), Standby::prepare)
-            .await?;
-        drop(files);
-        // In a failover, copying first would take longer than getting all from the other keeper.
-        if locked(&held.state).expected.is_some() {
-            return Ok(Some(index));
-        }
+            held.work(shared, (index, Priority::Low), move |_| keeper.apply())
+                .await?
+                .0
+        } else {
+            let locks = (index, held.files.clone().lock_owned().await);
+            let ((index, _), ()) = held
+                .work(shared, (locks, Priority::Low), Standby::prepare)
+                .await?;
+            index
+        };
         Ok(Some(seeding::seed(shared, held, index, offer.bytes).await))
     }
 
