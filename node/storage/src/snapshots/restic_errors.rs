@@ -8,6 +8,41 @@ pub(crate) const WRONG_PASSWORD: &str = "the password of the repository is wrong
 pub(super) const NO_REPOSITORY: &str = "there is no restic repository";
 const NO_ROOM: &str = "the disk with the repository is full";
 const S3_REFUSALS: [&str; 3] = ["request signature", "Access Key Id", "Access Denied"];
+/// How servers, their client libraries and networks say that a request may work later.
+const OUTAGES: [&str; 17] = [
+    "HTTP response (5",
+    "HTTP response (401",
+    "HTTP response (403",
+    "HTTP response (429",
+    "Service Unavailable",
+    "Bad Gateway",
+    "Gateway Timeout",
+    "reduce your request rate",
+    "cap exceeded",
+    "dial tcp",
+    "i/o timeout",
+    "request timeout",
+    "handshake timeout",
+    "connection reset",
+    "connection lost",
+    "ssh command exited",
+    "internal error. Please try again",
+];
+/// How restic says that it has read wrong data.
+const DAMAGES: [&str; 6] = [
+    "decrypting blob",
+    "ciphertext verification failed",
+    "invalid data returned",
+    "not found in index",
+    "not found in repository",
+    "does not match",
+];
+/// How it sums up errors of either kind.
+const SUMMARIES: [&str; 3] = [
+    "repository contains errors",
+    "LoadIndex returned errors",
+    "is damaged",
+];
 /// How often restic may try to open a repository. By itself, version 0.18 tries for a quarter of an hour.
 const OPENINGS_MAX: usize = 3;
 
@@ -91,6 +126,10 @@ pub(super) async fn first_errors(
                 let why = why.split_once(": ").map_or(why, |(_, why)| why);
                 return Err(explain(&format!("can't open the repository: {why}")));
             }
+            // If the last attempt fails, too, another line says so.
+            if outage(why).is_some() {
+                continue;
+            }
         }
         let is_of_pack = line.starts_with("pack ") || line.starts_with("Load(<data/");
         if is_of_pack
@@ -163,24 +202,25 @@ pub(super) fn explain(errors: &str) -> ResticError {
             return Cause::NoRepository.error(format!("{NO_REPOSITORY} at this place"));
         }
         _ if has(&["no space left"]) => "a disk is full".to_owned(),
-        _ if is_count
-            || has(&[
-                "decrypting blob",
-                "ciphertext verification failed",
-                "invalid data returned",
-                "not found in index",
-                "not found in repository",
-                "does not match",
-                "repository contains errors",
-                "LoadIndex returned errors",
-                "is damaged",
-            ]) =>
-        {
+        _ if is_count || has(&DAMAGES) || has(&SUMMARIES) => {
+if let Some(why) = outage(errors).filter(|_| !has(&DAMAGES)) {
+return Cause::Other.error(format!("the server with the repository does not send its data now ({why}): try again later"));
+}
             return Cause::Damage
                 .error(format!("{DAMAGED}: examine it with restic check ({words})"));
         }
         _ => unread_file(errors).unwrap_or_else(|| format!("restic: {words}")),
     })
+}
+
+/// The first few words about an outage.
+fn outage(errors: &str) -> Option<String> {
+    let at = OUTAGES
+        .iter()
+        .filter_map(|words| errors.find(words))
+        .min()?;
+    let words = errors[at..].split(' ').take_while(|word| *word != "Fatal:");
+    Some(harmless(&Vec::from_iter(words.take(6)).join(" ")))
 }
 
 /// With `--json`, restic reports each file that it can't store as an object.
@@ -217,6 +257,44 @@ mod tests {
                     .reason
                     .starts_with("the S3 server refuses access")
             );
+        }
+    }
+
+    /// The lines are those of restic 0.14.
+    #[tokio::test]
+    async fn an_outage_is_no_damage_and_hides_none() {
+        let why = "unexpected HTTP response (503): 503 Service Unavailable";
+        let attempts = format!(
+            "Load(<data/52791a8a40>, 500130, 0) returned error, retrying after 1s: {why}\n"
+        )
+        .repeat(50);
+        let (failed, summary) = (
+            "pack 52791a8a failed to download: StreamPack:",
+            "Fatal: repository contains errors",
+        );
+        for (end, cause) in [
+            (format!("{failed} {why}\n{summary}"), Cause::Other),
+            (
+                format!("{failed} dial tcp 127.0.0.1:9: connect: connection refused\n{summary}"),
+                Cause::Other,
+            ),
+            (
+                format!("ignoring error for /f: StreamPack: {why}\nFatal: There were 2 errors"),
+                Cause::Other,
+            ),
+            (
+                format!("{failed} input/output error\n{summary}"),
+                Cause::Damage,
+            ),
+            (
+                format!("{failed} {why}\nPack ID does not match\n{summary}"),
+                Cause::Damage,
+            ),
+        ] {
+            let errors = first_errors(format!("{attempts}{end}").as_bytes(), false)
+                .await
+                .unwrap();
+            assert_eq!(explain(&errors).cause, cause, "{end}");
         }
     }
 
