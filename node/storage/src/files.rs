@@ -336,7 +336,10 @@ mod tests {
         let modified = fs::metadata(&path).unwrap().modified().unwrap();
         let changed = changed_after(folder.path(), Duration::ZERO, || {
             fs::write(&path, "new").unwrap();
-            File::open(&path).unwrap().set_modified(modified).unwrap();
+            fs::File::open(&path)
+                .unwrap()
+                .set_modified(modified)
+                .unwrap();
         });
         assert_eq!(changed.unwrap(), b"./#rows\0");
     }
@@ -354,7 +357,10 @@ mod tests {
         let path = |name| folder.path().join(name);
         fs::write(path("a"), vec![1; 1 << 20]).unwrap();
         fs::hard_link(path("a"), path("b")).unwrap();
-        File::create(path("c")).unwrap().set_len(1 << 30).unwrap();
+        fs::File::create(path("c"))
+            .unwrap()
+            .set_len(1 << 30)
+            .unwrap();
         std::os::unix::fs::symlink("/", path("d")).unwrap();
         let usage = usage(folder.path(), Duration::MAX).await.unwrap();
         assert!(usage.has_hard_links && usage.bytes < 3 << 19, "{usage:?}");

@@ -22,11 +22,13 @@ use shoal_scheduler::{
 use tokio::time::{Instant, sleep};
 
 use crate::drained::Drained;
-use crate::{Shared, Storage, files};
+use crate::{Shared, Storage, files, reservation::Reservation};
 
 const PACE: Duration = Duration::from_secs(2);
 /// This machine must have been healthy for so long. The time doubles with each attempt, so that data does not commute.
 const STEADY_FOR: Duration = Duration::from_secs(60);
+/// The time in which a standby that has caught up gets its round, and the cluster hears of that.
+const AFTER_CATCHING_UP: Duration = Duration::from_secs(10);
 /// The file beside the data of a volume that a user has sent to this machine.
 const CHOSEN: &str = "shoal-chosen";
 
@@ -52,15 +54,19 @@ pub(crate) fn is_chosen(data: &Path) -> bool {
 struct Attempts {
     count: u32,
     possible_since: Option<Instant>,
+    /// When this machine was last seen filling its standby, or setting its old data aside.
+    busy_at: Option<Instant>,
 }
 
 impl Attempts {
     fn is_due(&mut self, is_possible: bool, now: Instant) -> bool {
         self.possible_since = is_possible.then(|| self.possible_since.unwrap_or(now));
         let wait = STEADY_FOR * (1 << self.count.min(10));
+        // A move without the standby would send all the data once more.
+        let is_ready = self.busy_at.is_none_or(|at| now - at >= AFTER_CATCHING_UP);
         let is_due = self
             .possible_since
-            .take_if(|since| now - *since >= wait)
+            .take_if(|since| is_ready && now - *since >= wait)
             .is_some();
         self.count += u32::from(is_due);
         is_due
@@ -91,10 +97,16 @@ pub(crate) async fn run(storage: &Storage) {
         for data in &copied {
             let displaced = Displaced::of(&view, data, drained.follow(&view, data))
                 .filter(|_| shared.has_engine() && data.mirror.is_none());
-            if attempts
-                .entry(data.name.clone())
-                .or_default()
-                .is_due(displaced.is_some(), Instant::now())
+            let own = attempts.entry(data.name.clone()).or_default();
+            if displaced.is_some()
+                && (shared.is_filling_standby(&data.name)
+                    || Reservation::of(shared, &data.volumes, Duration::ZERO)
+                        .await
+                        .is_err())
+            {
+                own.busy_at = Some(Instant::now());
+            }
+            if own.is_due(displaced.is_some(), Instant::now())
                 && let Some(displaced) = displaced
                 && displaced.may_return(storage).await == Some(true)
             {
@@ -243,6 +255,15 @@ impl Displaced {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_returns_only_after_its_machine_has_caught_up() {
+        let (mut attempts, start) = (Attempts::default(), Instant::now());
+        assert!(!attempts.is_due(true, start));
+        let busy_at = *attempts.busy_at.insert(start + STEADY_FOR * 5);
+        assert!(!attempts.is_due(true, busy_at + PACE));
+        assert!(attempts.is_due(true, busy_at + AFTER_CATCHING_UP));
+    }
 
     #[test]
     fn a_machine_must_be_steady_for_longer_each_time() {

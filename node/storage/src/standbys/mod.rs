@@ -150,6 +150,16 @@ impl Shared {
             .clone())
     }
 
+    /// Whether the standby of a slot is getting its first round now.
+    pub(crate) fn is_filling_standby(&self, slot: &str) -> bool {
+        let all = Vec::from_iter(locked(&self.standbys.held).values().cloned());
+        all.iter().any(|held| {
+            slot_of(&held.name) == slot
+                && held.standby.round().is_none()
+                && held.index.try_lock().is_err()
+        })
+    }
+
     /// Those on the disk.
     pub(crate) async fn all_standbys(&self) -> Vec<Arc<Held>> {
         let mut all = Vec::new();
