@@ -31,7 +31,7 @@ const LAYOUT: Layout = Layout {
 pub(crate) enum NotifyCommand {
     /// Send a test message to an address, and from now on all alarms
     Add {
-        /// An address of ntfy, Slack, Discord or a webhook, such as `https://ntfy.sh/TOPIC`
+        /// An address of ntfy, Gotify, Telegram, Slack, Discord, a mail server or a webhook, such as `https://ntfy.sh/TOPIC`
         url: String,
     },
     /// List the addresses, by their hosts

@@ -46,8 +46,12 @@ pub async fn connect(uri: &Uri) -> std::io::Result<TcpStream> {
     let uri = proxy.as_ref().map_or(uri, |proxy| proxy.uri());
     TcpStream::connect((
         host_of(uri),
-        uri.port_u16()
-            .unwrap_or(if is_plain(uri) { 80 } else { 443 }),
+        uri.port_u16().unwrap_or(match uri.scheme_str() {
+            Some("http") => 80,
+            Some("smtp") => 25,
+            Some("smtps") => 465,
+            _ => 443,
+        }),
     ))
     .await
 }

@@ -112,7 +112,7 @@ pub struct AgentArgs {
     /// Serve Prometheus' metrics at this address, without a password
     #[arg(long, value_name = "ADDR:PORT", env = "SHOAL_METRICS_ADDR")]
     pub metrics_addr: Option<SocketAddr>,
-    /// Send a message to this address when something dies: ntfy, Slack, Discord or any webhook; may be repeated. Other users of the machine can see arguments, so prefer the variable
+    /// Send a message to this address when something dies: ntfy, Gotify, Telegram, Slack, Discord, a mail server or any webhook; may be repeated. Other users of the machine can see arguments, so prefer the variable
     #[arg(
         long,
         value_name = "URL",

@@ -6,6 +6,20 @@ use std::{fmt, str::FromStr};
 
 use hyper::Uri;
 
+/// What takes the messages at an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Service {
+    Webhook,
+    Ntfy,
+    Slack,
+    Discord,
+    Gotify,
+    Telegram,
+    Mail,
+}
+
+/// The predecessor of [`Service`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Webhook,
@@ -18,7 +32,11 @@ pub enum Form {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Recipient {
     uri: Uri,
-    form: Form,
+    service: Service,
+}
+
+fn is_mail(uri: &Uri) -> bool {
+    matches!(uri.scheme_str(), Some("smtp" | "smtps"))
 }
 
 impl FromStr for Recipient {
@@ -26,30 +44,44 @@ impl FromStr for Recipient {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let forms = [
-            ("ntfy+", Form::Ntfy),
-            ("slack+", Form::Slack),
-            ("discord+", Form::Discord),
-            ("webhook+", Form::Webhook),
+            ("gotify+", Service::Gotify),
+            ("telegram+", Service::Telegram),
+            ("ntfy+", Service::Ntfy),
+            ("slack+", Service::Slack),
+            ("discord+", Service::Discord),
+            ("webhook+", Service::Webhook),
         ];
         let named = forms
             .into_iter()
             .find_map(|(prefix, form)| Some((text.strip_prefix(prefix)?, form)));
         let uri = named.map_or(text, |(rest, _)| rest).parse::<Uri>().ok();
         let uri = uri.filter(|uri| {
-            matches!(uri.scheme_str(), Some("http" | "https"))
+            (matches!(uri.scheme_str(), Some("http" | "https"))
+                || (is_mail(uri) && named.is_none()))
                 && uri.host().is_some_and(|host| !host.is_empty())
         });
         let uri = uri.ok_or(
-            "write an address that begins with https:// or http://, such as https://ntfy.sh/TOPIC",
+            "write an address that begins with https://, http://, smtps:// or smtp://, such as https://ntfy.sh/TOPIC",
         )?;
-        let form = match (named, uri.host().unwrap_or_default()) {
+        let service = match (named, uri.host().unwrap_or_default()) {
             (Some((_, form)), _) => form,
-            (_, "hooks.slack.com") => Form::Slack,
-            (_, "discord.com" | "discordapp.com") => Form::Discord,
-            (_, host) if host.starts_with("ntfy.") => Form::Ntfy,
-            _ => Form::Webhook,
+            _ if is_mail(&uri) => Service::Mail,
+            (_, "api.telegram.org") => Service::Telegram,
+            (_, "hooks.slack.com") => Service::Slack,
+            (_, "discord.com" | "discordapp.com") => Service::Discord,
+            (_, host) if host.starts_with("ntfy.") => Service::Ntfy,
+            (_, host) if host.starts_with("gotify.") => Service::Gotify,
+            _ => Service::Webhook,
         };
-        Ok(Self { uri, form })
+        let has_mailbox = uri
+            .query()
+            .is_some_and(|query| query.split('&').any(|one| one.starts_with("to=")));
+        if service == Service::Mail && !has_mailbox {
+            return Err(
+                "name the mailbox, as in smtps://USER:PASSWORD@HOST?to=you@example.org".to_owned(),
+            );
+        }
+        Ok(Self { uri, service })
     }
 }
 
@@ -73,8 +105,17 @@ impl Recipient {
         u32::from_le_bytes([a, b, c, d])
     }
 
-    /// The form in which the service at the address wants messages.
+    pub fn service(&self) -> Service {
+        self.service
+    }
+
+    /// The same, with a webhook for each service that [`Form`] lacks.
     pub fn form(&self) -> Form {
-        self.form
+        match self.service {
+            Service::Ntfy => Form::Ntfy,
+            Service::Slack => Form::Slack,
+            Service::Discord => Form::Discord,
+            _ => Form::Webhook,
+        }
     }
 }

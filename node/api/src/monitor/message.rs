@@ -3,8 +3,8 @@
 use hyper::{Request, header::CONTENT_TYPE};
 use serde_json::json;
 use shoal_host::http_client;
-use shoal_options::recipient::Form;
 pub(crate) use shoal_options::recipient::Recipient;
+use shoal_options::recipient::Service;
 
 use super::alarms::Subject;
 
@@ -37,7 +37,13 @@ pub(super) fn request(
     )
 }
 
-pub(crate) async fn deliver(request: Request<String>) -> Result<(), http_client::BoxError> {
+pub(crate) async fn deliver(
+    recipient: &Recipient,
+    request: Request<String>,
+) -> Result<(), http_client::BoxError> {
+    if recipient.service() == Service::Mail {
+        return super::mail::send(recipient.uri(), request.body()).await;
+    }
     match http_client::send(request).await?.status() {
         status if status.is_success() => Ok(()),
         status => Err(format!("it answered {status}").into()),
@@ -58,8 +64,8 @@ pub(crate) fn request_with(
     let text = lines.join("\n");
     let signed = format!("{text}\n(Shoal on {sender})");
     let request = Request::post(recipient.uri());
-    let body = match recipient.form() {
-        Form::Ntfy => {
+    let body = match recipient.service() {
+        Service::Ntfy => {
             let tag = if is_bad {
                 "warning"
             } else {
@@ -71,11 +77,18 @@ pub(crate) fn request_with(
                 .body(signed);
         }
         // Names and errors must not mention people.
-        Form::Slack => {
+        Service::Slack => {
             json!({"text": signed.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"), "mrkdwn": false})
         }
-        Form::Discord => json!({"content": signed, "allowed_mentions": {"parse": []}}),
-        Form::Webhook => {
+        Service::Discord => json!({"content": signed, "allowed_mentions": {"parse": []}}),
+        Service::Mail => return request.body(signed),
+        // On Android, a priority of 4 or more makes a sound.
+        Service::Gotify => {
+            json!({"title": "Shoal", "message": signed, "priority": if is_bad { 8 } else { 2 }})
+        }
+        // The address names the chat.
+        Service::Telegram => json!({"text": signed, "link_preview_options": {"is_disabled": true}}),
+        _ => {
             let events = events
                 .iter()
                 .map(|(kind, text)| json!({"kind": kind, "text": text}));
@@ -112,6 +125,14 @@ mod tests {
             body("https://discord.com/api/webhooks/1/x")
                 .contains(r#""allowed_mentions":{"parse":[]}"#)
         );
+        assert!(
+            body("gotify+http://nas/message?token=x").contains(r#""message":"<!here> is down"#)
+        );
+        assert!(
+            body("https://api.telegram.org/bot1:x/sendMessage?chat_id=2")
+                .contains(r#""text":"<!here> is down\n(Shoal on pi)""#)
+        );
+        assert!("smtps://nas".parse::<Recipient>().is_err());
         assert!(body("http://nas/hook").contains(r#""kind":"node-down""#));
         assert!("ntfy.sh/x".parse::<Recipient>().is_err());
         assert_eq!(

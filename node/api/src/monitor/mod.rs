@@ -11,6 +11,7 @@ mod deliveries;
 mod disks;
 pub mod failures;
 mod machine;
+mod mail;
 pub(crate) mod message;
 mod notifier;
 pub(crate) mod paths;

@@ -118,11 +118,10 @@ impl Notifier {
         if news.is_empty() {
             return Ok(());
         }
-        message::deliver(message::request(
+        message::deliver(
             &self.recipient,
-            &node_name(view, view.this_node),
-            news,
-        )?)
+            message::request(&self.recipient, &node_name(view, view.this_node), news)?,
+        )
         .await?;
         tracing::info!(to = ?self.recipient, text = %news[0].text, "sent a notification");
         Ok(())

@@ -41,12 +41,15 @@ pub(crate) async fn of_cluster(handle: &Handle) -> BTreeMap<FileId, Recipient> {
 }
 
 pub(crate) async fn send_test(recipient: &Recipient, sender: &str) -> Result<(), BoxError> {
-    message::deliver(message::request_with(
+    message::deliver(
         recipient,
-        sender,
-        &[("test", "This is a test. Alarms will arrive like this.")],
-        false,
-    )?)
+        message::request_with(
+            recipient,
+            sender,
+            &[("test", "This is a test. Alarms will arrive like this.")],
+            false,
+        )?,
+    )
     .await
 }
 
