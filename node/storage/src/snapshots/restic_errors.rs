@@ -203,9 +203,10 @@ pub(super) fn explain(errors: &str) -> ResticError {
         }
         _ if has(&["no space left"]) => "a disk is full".to_owned(),
         _ if is_count || has(&DAMAGES) || has(&SUMMARIES) => {
-if let Some(why) = outage(errors).filter(|_| !has(&DAMAGES)) {
-return Cause::Other.error(format!("the server with the repository does not send its data now ({why}): try again later"));
-}
+            if let Some(why) = outage(errors).filter(|_| !has(&DAMAGES)) {
+                let what = "the server with the repository does not send its data now";
+                return Cause::Other.error(format!("{what} ({why}): try again later"));
+            }
             return Cause::Damage
                 .error(format!("{DAMAGED}: examine it with restic check ({words})"));
         }
