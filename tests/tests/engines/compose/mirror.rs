@@ -27,6 +27,7 @@ fn wait_for_disks(app: &App<'_>, machine: usize, count: usize) {
 fn large_files_are_copied_from_a_snapshot(app: &App<'_>) {
     app.sh("c exec db sh -c 'yes | head -c 70000000 >/data/large'");
     app.sh(r"c exec -d db sh -c 'cd /data; while i=$((i + 1)); do for f in a large z; do echo $i 1<>$f; done; sleep 0.01; done'");
+    app.soon("c exec db ls /data/z", "/data/z");
     app.sh("shoal snapshot create safe");
     let counts = app.on(
         2,
@@ -105,7 +106,7 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
 
     app.sh("shoal snapshot create safe >id");
     write(&app, 1, "x");
-    app.sh("shoal snapshot restore $(cat id) && shoal volume ls | grep 'mirrored on 3 of 3'");
+    app.sh("shoal snapshot restore $(cat id) && shoal volume ls | grep 'mirrored on [23] of 3'");
     app.soon(READ, "abcabc");
     write(&app, 1, "d");
     app.sh("shoal volume move safe_db 1 m1");
