@@ -171,3 +171,24 @@ fn a_standstill_does_not_use_up_the_wait_of_a_home_that_boots_alone() {
     assert!(!until(&mut world, SECOND * 23, |world| !places(world).is_empty()));
     assert!(until(&mut world, SECOND * 10, |world| places(world) == [0]));
 }
+
+#[test]
+fn a_copy_that_failed_on_a_former_home_is_no_trouble_after_a_move() {
+    let mut world = with(&[DB], &[], 3, 1);
+    world.cut_power(2);
+    pass(&mut world, SECOND * 60);
+    let before = copies(&mut world, 0);
+    assert_eq!(before.troubles.len(), 1);
+    let order = Order::MoveVolume {
+        service: before.service,
+        slot: before.slot,
+        node: Some(world.machines[1].id()),
+        rate_max: 0,
+    };
+    ordered(&mut world, 0, order);
+    assert_eq!(restored(&mut world, SECOND * 60), 1);
+    world.boot(2);
+    pass(&mut world, SECOND * 120);
+    let after = copies(&mut world, 0);
+    assert_eq!((after.kept.len(), after.troubles), (2, Vec::new()));
+}

@@ -238,6 +238,12 @@ impl Copying {
             let is_restored_here = |slot: &SlotKey| self.restoring.is_busy_with(slot);
             self.setting_aside
                 .poll(known, out, &mut self.jobs, is_restored_here);
+            // Whatever has failed here before, such as a copy before the data moved away, matters no longer.
+            for (slot, ..) in &others {
+                if !is_restored_here(slot) && !self.setting_aside.is_busy_with(slot) {
+                    record_trouble(&known.desired, out, slot, None);
+                }
+            }
         }
         known.life.owes_last_copy = self.taking.owes_last_copy() || mirroring.is_primary();
         let report = DataReport {

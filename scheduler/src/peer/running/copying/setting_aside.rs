@@ -31,6 +31,13 @@ enum Step {
 }
 
 impl SettingAside {
+    /// Whether this node may still have to save data of a slot.
+    pub(super) fn is_busy_with(&self, slot: &SlotKey) -> bool {
+        self.0
+            .get(slot)
+            .is_some_and(|(_, step)| !matches!(step, Step::Done))
+    }
+
     /// `is_restored_here`: whether this node may be about to restore a slot. The restore then saves the data itself.
     pub(super) fn poll(
         &mut self,

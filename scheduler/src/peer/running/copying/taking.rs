@@ -159,10 +159,6 @@ impl Taking {
         }
         for mut held in before.into_values() {
             held.start_over(known, out, jobs);
-            let home = known.desired.catalog.home(&held.slot);
-            if home.is_some_and(|home| home.node != known.me().to_string()) {
-                record_trouble(&known.desired, out, &held.slot, None);
-            }
         }
     }
 }
