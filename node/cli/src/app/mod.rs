@@ -7,13 +7,13 @@ mod update;
 
 use clap::{Args, Subcommand};
 use shoal_client::{error::CliError, query::Target};
-use shoal_scheduler::app::Version;
+use shoal_scheduler::app::{AppRecord, Version};
 
 pub(crate) use self::ordering::{App, record_of};
 use crate::{
     format::{
         human,
-        rows::{Layout, ListArgs, row},
+        rows::{Layout, ListArgs, Row, row},
         words::harmless,
     },
     session::Session,
@@ -79,16 +79,26 @@ fn target(app: &str) -> Target {
 
 /// Runs the command.
 pub(crate) async fn run(session: &mut Session, command: AppCommand) -> Result<(), CliError> {
-    let app = match &command {
-        AppCommand::Update(args) => return update::run(session, args).await,
-        AppCommand::Watch { app }
-        | AppCommand::Cancel { app, .. }
-        | AppCommand::History { app, .. } => app,
-    };
+    match &command {
+        AppCommand::Update(args) => update::run(session, args).await,
+        AppCommand::Watch { app } => watch(session, app).await,
+        AppCommand::Cancel { app, force, plan } => cancel(session, app, *force, *plan).await,
+        AppCommand::History { app, list } => {
+            let record = existing(session, app).await?;
+            let rows = (record.versions.iter().rev())
+                .map(|version| history_row(session, version))
+                .collect();
+            list.print(&mut session.out, &LAYOUT, rows)
+        }
+    }
+}
+
+/// The record of an app, or an error if there is no such app.
+async fn existing(session: &Session, app: &str) -> Result<AppRecord, CliError> {
     let record = record_of(session, app)
         .await?
         .ok_or_else(older_agent::refusal)?;
-    if record == Default::default() {
+    if record == AppRecord::default() {
         let all: Vec<shoal_api_types::objects::Service> = session.client.get("/services").await?;
         if !all
             .iter()
@@ -100,110 +110,77 @@ pub(crate) async fn run(session: &mut Session, command: AppCommand) -> Result<()
             )));
         }
     }
-    match &command {
-        AppCommand::Watch { .. } if update::is_under_way(session, app).await => {
-            return update::follow(session, app).await;
-        }
-        AppCommand::Cancel { .. }
-            if record.operation.is_none() && update::is_under_way(session, app).await =>
-        {
-            return Err(CliError::failed(format!(
-                "{app} is getting newer images. To go back: shoal compose -p {app} undo"
-            )));
-        }
-        _ => {}
+    Ok(record)
+}
+
+async fn watch(session: &mut Session, app: &str) -> Result<(), CliError> {
+    let record = existing(session, app).await?;
+    if update::is_under_way(session, app).await {
+        return update::follow(session, app).await;
     }
-    if record.operation.is_none()
-        && let Some(state) = moves::under_way(session, app).await?
-    {
-        match &command {
-            AppCommand::Watch { .. } => return moves::watch(session, app).await,
-            AppCommand::Cancel { plan: true, .. } => {
-                return session.out.line(&format!("This move would end: {state}"));
-            }
-            _ => {}
-        }
+    if record.operation.is_none() && moves::under_way(session, app).await?.is_some() {
+        return moves::watch(session, app).await;
     }
-    match &command {
-        AppCommand::Watch { .. } => {
-            let last = record
-                .operation
-                .map(|one| (one.id, one.kind))
-                .or(record.outcomes.last().map(|one| (one.id, one.kind)));
-            let Some((id, kind)) = last else {
-                return session
-                    .out
-                    .line(&format!("{app} has no operation in progress"));
-            };
-            ordering::Watcher::new(app, id)
-                .until(session, |_| false)
-                .await?
-                .map_or(Ok(()), Err)?;
-            session.out.line(&format!("The {kind} of {app} is done"))
-        }
-        AppCommand::Cancel { plan: true, .. } => session.out.line(&harmless(
-            &record
-                .operation
-                .map_or(format!("{app} has no operation in progress"), |one| {
-                    format!(
-                        "The {} would end at this step: {}",
-                        one.kind,
-                        one.activity()
-                    )
-                }),
-        )),
-        AppCommand::Cancel { force, .. } => {
-            let written = session
-                .client
-                .delete(target(app).then("/operation").with("force", force))
-                .await?;
-            session.out.line(app)?;
-            session.warn(&written)
-        }
-        AppCommand::Update(_) => Ok(()),
-        AppCommand::History { list, .. } => {
-            let rows = record
-                .versions
-                .iter()
-                .rev()
-                .map(|version| {
-                    row([
-                        ("Version", version.number.to_string()),
-                        ("Replaced", age_of(session, version)),
-                        (
-                            "RanWell",
-                            if version.ran_well { "yes" } else { "no" }.to_owned(),
-                        ),
-                        (
-                            "Revision",
-                            harmless(version.revision.as_deref().unwrap_or_default()),
-                        ),
-                        (
-                            "Images",
-                            harmless(
-                                &Vec::from_iter(
-                                    version
-                                        .services()
-                                        .map(|spec| short_image(&spec.container().image)),
-                                )
-                                .join(", "),
-                            ),
-                        ),
-                        (
-                            "Snapshots",
-                            harmless(
-                                &Vec::from_iter(
-                                    version.snapshots.iter().flat_map(|one| one.ids.clone()),
-                                )
-                                .join(","),
-                            ),
-                        ),
-                    ])
-                })
-                .collect();
-            list.print(&mut session.out, &LAYOUT, rows)
-        }
+    let last = record
+        .operation
+        .map(|one| (one.id, one.kind))
+        .or(record.outcomes.last().map(|one| (one.id, one.kind)));
+    let Some((id, kind)) = last else {
+        return session
+            .out
+            .line(&format!("{app} has no operation in progress"));
+    };
+    ordering::Watcher::new(app, id)
+        .until(session, |_| false)
+        .await?
+        .map_or(Ok(()), Err)?;
+    session.out.line(&format!("The {kind} of {app} is done"))
+}
+
+async fn cancel(session: &mut Session, app: &str, force: bool, plan: bool) -> Result<(), CliError> {
+    let operation = existing(session, app).await?.operation;
+    if operation.is_none() && update::is_under_way(session, app).await {
+        return Err(CliError::failed(format!(
+            "{app} is getting newer images. To go back: shoal compose -p {app} undo"
+        )));
     }
+    if !plan {
+        let written = session
+            .client
+            .delete(target(app).then("/operation").with("force", force))
+            .await?;
+        session.out.line(app)?;
+        return session.warn(&written);
+    }
+    let effect = match operation {
+        Some(one) => format!(
+            "The {} would end at this step: {}",
+            one.kind,
+            one.activity()
+        ),
+        None => match moves::under_way(session, app).await? {
+            Some(state) => format!("This move would end: {state}"),
+            None => format!("{app} has no operation in progress"),
+        },
+    };
+    session.out.line(&harmless(&effect))
+}
+
+fn history_row(session: &Session, version: &Version) -> Row {
+    let images = version
+        .services()
+        .map(|spec| short_image(&spec.container().image));
+    let snapshots = version.snapshots.iter().flat_map(|one| one.ids.clone());
+    let ran_well = if version.ran_well { "yes" } else { "no" };
+    let revision = version.revision.as_deref().unwrap_or_default();
+    row([
+        ("Version", version.number.to_string()),
+        ("Replaced", age_of(session, version)),
+        ("RanWell", ran_well.to_owned()),
+        ("Revision", harmless(revision)),
+        ("Images", harmless(&Vec::from_iter(images).join(", "))),
+        ("Snapshots", harmless(&Vec::from_iter(snapshots).join(","))),
+    ])
 }
 
 /// When a version was replaced, such as `3 hours ago`.
