@@ -5,7 +5,6 @@
 mod apart;
 mod clients;
 mod copies;
-mod harmless;
 mod lan;
 mod leader;
 mod namespace;
@@ -28,13 +27,14 @@ use std::{
 pub use apart::SeparatedPair;
 pub use clients::{Clients, OwnedEarlier};
 pub use copies::{CopiesView, RestoreView, SnapshotView};
-pub use harmless::harmless;
 pub use namespace::People;
 pub use network::NetworkView;
-pub use node::{NodeFacts, NodeStatus, NodeView};
+pub use node::{NodeStatus, NodeView};
 pub use partition::{MetAgain, PartitionReport, RanTwice, SettledConflict, StoppedTask};
 pub use port_troubles::{port_troubles, range_troubles};
 use shoal_membership::{ClusterId, NodeId};
+pub use shoal_placement::PendingSlot;
+pub use shoal_scheduler_types::{harmless::harmless, machine::NodeFacts};
 pub use troubles::Trouble;
 pub use utc::utc;
 pub use voters::{VoterView, VotersView};
@@ -330,17 +330,6 @@ impl TaskView {
             node: self.node,
         }
     }
-}
-
-/// A slot that has no task, because no node is suitable or because its service wants to wait.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingSlot {
-    /// The service of the slot.
-    pub service: ServiceId,
-    /// The slot.
-    pub slot: Slot,
-    /// The reason, such as `no suitable node (...)`.
-    pub reason: String,
 }
 
 /// A join token, without its secret.

@@ -11,7 +11,6 @@ pub(super) fn check(grant: &Grant, spec: &ServiceSpec) -> Result<(), String> {
     let Some(label) = spec.labels.get(ServiceSpec::EXTRAS_LABEL) else {
         return Ok(());
     };
-    // All fields are named, so that a new one does not compile until somebody has classified it.
     let Ok(Extras {
         host_config,
         mac_address,
@@ -20,17 +19,8 @@ pub(super) fn check(grant: &Grant, spec: &ServiceSpec) -> Result<(), String> {
         engine_binds,
         post_start,
         pre_stop,
-        joins: _,
         foreign_joins,
-        addresses: _,
-        domainname: _,
-        exposed_ports: _,
-        no_entrypoint: _,
-        no_templates: _,
-        runs_unhealthy: _,
-        bundles: _,
-        optional_mounts: _,
-        is_one_off: _,
+        ..
     }) = serde_json::from_str(label)
     else {
         return grant.check_admin("use unknown settings of a container");
@@ -85,6 +75,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn each_setting_is_checked_or_known_to_be_harmless() {
+        let checked =
+            "HostConfig MacAddress Listen Folders EngineBinds PostStart PreStop Joins ForeignJoins";
+        let harmless = "Addresses Domainname ExposedPorts NoEntrypoint NoTemplates RunsUnhealthy Bundles OptionalMounts IsOneOff";
+        let mut known = Vec::from_iter(checked.split(' ').chain(harmless.split(' ')));
+        known.sort_unstable();
+        let all = serde_json::to_value(Extras::default()).unwrap();
+        let mut all = Vec::from_iter(all.as_object().unwrap().keys());
+        all.sort_unstable();
+        assert_eq!(all, known, "decide who may use a new setting");
+    }
 
     fn is_allowed(extras: &str, permits: &[&str]) -> bool {
         let permits = permits.iter().map(|permit| (*permit).to_owned()).collect();

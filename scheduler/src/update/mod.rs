@@ -25,19 +25,9 @@ use crate::{
     task::{Slot, TaskId},
 };
 
-/// Swarm's default for `Monitor`.
-const MONITOR: Duration = Duration::from_secs(5);
 /// If an update replaces another one that was not over, it waits for this time. Meanwhile, all nodes hear which slots
 /// the earlier update has stopped.
 const AFTER_ANOTHER: Duration = Duration::from_secs(2);
-
-impl UpdateConfig {
-    /// The time after a task's start in which a failure of the task counts as a failure of the update.
-    #[must_use]
-    pub fn monitor(&self) -> Duration {
-        self.monitor.unwrap_or(MONITOR)
-    }
-}
 
 /// What this node knows of a slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,9 +5,27 @@ use super::{fail_if_any, tree};
 
 /// The folder of a crate, its name, and the crates of this workspace that it may depend on. Tests and benchmarks may
 /// use others.
-pub(super) const CRATES: [(&str, &str, &[&str]); 21] = [
+pub(super) const CRATES: [(&str, &str, &[&str]); 23] = [
     ("membership", "shoal-membership", &[]),
-    ("scheduler", "shoal-scheduler", &["shoal-membership"]),
+    (
+        "scheduler/types",
+        "shoal-scheduler-types",
+        &["shoal-membership"],
+    ),
+    (
+        "scheduler/placement",
+        "shoal-placement",
+        &["shoal-membership", "shoal-scheduler-types"],
+    ),
+    (
+        "scheduler",
+        "shoal-scheduler",
+        &[
+            "shoal-membership",
+            "shoal-placement",
+            "shoal-scheduler-types",
+        ],
+    ),
     ("net", "shoal-net", &["shoal-membership"]),
     (
         "node",
@@ -142,7 +160,13 @@ pub(super) const CRATES: [(&str, &str, &[&str]); 21] = [
 ];
 
 /// The crates that must not use a dependency that does I/O.
-const PURE: [&str; 3] = ["membership", "scheduler", "simulations"];
+const PURE: [&str; 5] = [
+    "membership",
+    "scheduler",
+    "scheduler/placement",
+    "scheduler/types",
+    "simulations",
+];
 /// Dependencies that do I/O.
 const IMPURE: [&str; 13] = [
     "async-std",
