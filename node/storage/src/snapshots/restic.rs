@@ -158,6 +158,9 @@ impl Restic<'_> {
         run.arguments
             .extend(run.volumes.iter().map(|(name, _)| name.clone()));
         let output = self.diagnose(run).await?;
+        let data_dir = self.0.data_dir.clone();
+        // Nobody waits for this, because an app may be paused.
+        tokio::task::spawn_blocking(move || restic_cache::trim(&data_dir, &[]));
         let mut lines = output.rsplit(|byte| *byte == b'\n');
         let id = lines.find_map(|line| {
             let line: serde_json::Value = serde_json::from_slice(line).ok()?;
