@@ -1,7 +1,7 @@
 //! Checks where a service's tasks may run at all, regardless of the current state of the cluster.
 
 use shoal_membership::NodeId;
-use shoal_scheduler_types::spec::{Availability, ServiceSpec};
+use shoal_scheduler_types::spec::{Availability, Constraint, ServiceSpec};
 
 use super::{
     demand::Demand,
@@ -28,14 +28,16 @@ pub fn may_be_drawn(spec: &ServiceSpec) -> bool {
 /// Whether a node meets the constraints of a service.
 #[must_use]
 pub fn meets_constraints(spec: &ServiceSpec, id: NodeId, node: &Node) -> bool {
-    spec.task_template.placement.constraints.iter().all(|text| {
-        shoal_scheduler_types::spec::Constraint::parse(text)
-            .is_ok_and(|one| one.is_met_by(id, node))
-    })
+    spec.task_template
+        .placement
+        .constraints
+        .iter()
+        .all(|text| Constraint::parse(text).is_ok_and(|one| one.is_met_by(id, node)))
 }
 
 /// The nodes that take a task of this service now, if they have room.
 #[must_use]
+#[doc(hidden)]
 pub fn takers(input: &Input, spec: &ServiceSpec) -> Vec<NodeId> {
     let filter = Filter::of(spec);
     let filter = filter.compile();

@@ -1,7 +1,7 @@
 //! The requirements of a service, worked out from its spec once.
 
 use shoal_membership::NodeId;
-use shoal_scheduler_types::spec::{DataPolicy, Protocol, PublishMode, ServiceSpec};
+use shoal_scheduler_types::spec::{DataPolicy, Mount, Protocol, PublishMode, ServiceSpec};
 
 use super::input::PREFERRED_LABEL;
 
@@ -78,12 +78,8 @@ impl Demand {
             generic: spec.task_template.resources.generic().into_iter().collect(),
             host_ports: host_ports(spec),
             max_replicas,
-            has_data: mounts
-                .iter()
-                .any(shoal_scheduler_types::spec::Mount::is_local_data),
-            is_tied: mounts
-                .iter()
-                .any(shoal_scheduler_types::spec::Mount::is_of_node),
+            has_data: mounts.iter().any(Mount::is_local_data),
+            is_tied: mounts.iter().any(Mount::is_of_node),
             is_singleton: spec.is_singleton(),
             waits_for_data: spec.data_policy() == DataPolicy::Home,
             preferred: spec

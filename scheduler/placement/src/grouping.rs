@@ -175,6 +175,7 @@ impl<'a> Grouped<'a> {
 
 /// The groups of an input. Services that run apart with a folder of the same path have different files in it.
 #[must_use]
+#[doc(hidden)]
 pub fn groups_of(input: &Input) -> Vec<Vec<ServiceId>> {
     if !input.version.has_groups() {
         return Vec::new();

@@ -106,6 +106,7 @@ impl Plan {
 
     /// All slots, with or without an owner. The plan must not be changed after this call.
     #[must_use]
+    #[doc(hidden)]
     pub fn slots(&self) -> AllSlots {
         let all = || {
             let pending = self.pending.iter();

@@ -294,7 +294,7 @@ mod tests {
 
     /// If the reason said "bring node-1 back", people would look for a machine that is off.
     #[test]
-    fn the_reason_does_not_say_that_a_node_is_away_if_it_refuses_its_data_refusal() {
+    fn the_reason_does_not_say_that_a_node_is_away_if_it_refuses_its_old_data() {
         let mut cluster = input(2, [with_volume(service(1))]);
         let (id, slot) = (service_id(0), Slot::Number(1));
         cluster.homes.insert((id, slot), home(1));

@@ -7,6 +7,7 @@ const WITHOUT_DATA: &str = "; to start without";
 
 /// A reason without the part that says how to start without the data.
 #[must_use]
+#[doc(hidden)]
 pub fn without_advice(reason: &str) -> &str {
     let parts = reason.split_once(WITHOUT_DATA);
     parts.map_or(reason, |(reason, _)| reason)
@@ -14,6 +15,7 @@ pub fn without_advice(reason: &str) -> &str {
 
 /// Whether a task is refused because of the data in a volume, and not, for example, because its image is missing.
 #[must_use]
+#[doc(hidden)]
 pub fn is_about_data(reason: &str) -> bool {
     reason.contains(OLD_DATA) || reason.contains(WITHOUT_DATA)
 }
@@ -42,6 +44,7 @@ pub fn refusal(volume: &str, service: &str, spec: &ServiceSpec, slot: Slot, node
 /// Changes the reason of a [`refusal`] if the slot belongs to the refusing node: then a user can release the slot, and
 /// need not delete the data. Other reasons stay as they are.
 #[must_use]
+#[doc(hidden)]
 pub fn with_release(reason: &str, service: &str, slot: Slot) -> String {
     match slot {
         Slot::Number(slot) if reason.contains(OLD_DATA) => {
@@ -54,6 +57,7 @@ pub fn with_release(reason: &str, service: &str, slot: Slot) -> String {
 
 /// Whether [`refusal`] gave this reason because of this volume. A template in the name matches any volume.
 #[must_use]
+#[doc(hidden)]
 pub fn is_refusal(reason: &str, volume: &str) -> bool {
     match volume.contains("{{") {
         true => reason.contains(OLD_DATA),

@@ -19,6 +19,7 @@ fn is_harmful(c: char) -> bool {
 impl NodeFacts {
     /// The same facts, without control characters in the texts that clients print.
     #[must_use]
+    #[doc(hidden)]
     pub fn harmless(&self) -> Self {
         let labels = self.engine_labels.iter();
         Self {
@@ -46,6 +47,7 @@ impl NodeFacts {
 
 impl TaskReport {
     /// Replaces control characters in the texts that clients print.
+    #[doc(hidden)]
     pub fn make_harmless(&mut self) {
         let texts = [
             &mut self.service_name,

@@ -84,6 +84,7 @@ impl NodeFacts {
 
     /// Says that the engine is lost, if it is.
     #[must_use]
+    #[doc(hidden)]
     pub fn engine_sickness(&self) -> Option<String> {
         self.has_lost_engine()
             .then(|| "the container engine does not answer".to_owned())

@@ -56,6 +56,7 @@ pub fn runs_programs_for(machine: &str, image: &str) -> bool {
 /// Whether a machine can run an image made for one of these platforms. An empty list means any platform, and an empty
 /// field any system or processor. A machine that did not report its platform doesn't match a named one.
 #[must_use]
+#[doc(hidden)]
 pub fn is_supported(platforms: &[Platform], facts: &NodeFacts) -> bool {
     platforms.is_empty()
         || platforms.iter().any(|platform| {

@@ -116,6 +116,7 @@ impl ConstraintKey {
 
 /// The name after the prefix. The case of the prefix doesn't matter, but the name is case-sensitive.
 #[must_use]
+#[doc(hidden)]
 pub fn label_name(key: &str, prefix: &str) -> Option<String> {
     let (head, name) = key.split_at_checked(prefix.len())?;
     (head.eq_ignore_ascii_case(prefix) && !name.is_empty()).then(|| name.to_owned())

@@ -149,6 +149,7 @@ impl ServiceSpec {
 
     /// Whether its tasks use the files in another app's folder.
     #[must_use]
+    #[doc(hidden)]
     pub fn shares(&self, folder: &Folder) -> bool {
         let is_elsewhere = |path: &Path| {
             self.extras()

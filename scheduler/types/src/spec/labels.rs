@@ -39,6 +39,7 @@ const SETTINGS: [&str; 27] = [
 impl ServiceSpec {
     /// A label of this service that needs a [level of features](crate::machine::NodeFacts::feature_level) of at least 1.
     #[must_use]
+    #[doc(hidden)]
     pub fn label_of_level_one(&self) -> Option<&'static str> {
         let mut all = Self::HOST_ACCESS_LABELS
             .into_iter()

@@ -12,6 +12,7 @@ mod container;
 mod cut_off;
 mod dependencies;
 mod endpoint;
+#[doc(hidden)]
 pub mod engine_settings;
 mod extras;
 mod file;

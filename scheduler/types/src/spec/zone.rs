@@ -62,6 +62,7 @@ pub fn of(labels: &BTreeMap<String, String>) -> &str {
 
 /// A zone that hears all others: `default` if it has a node, and else that of the oldest node. Each node comes with the time
 /// of its admission.
+#[doc(hidden)]
 pub fn main<'a>(nodes: impl Iterator<Item = (std::time::Duration, &'a str)>) -> &'a str {
     nodes
         .min_by_key(|(at, zone)| (*zone != DEFAULT, *at))
@@ -103,6 +104,7 @@ impl ServiceSpec {
     }
 
     /// The zones that get an update before all others.
+    #[doc(hidden)]
     pub fn first_zones(&self) -> impl Iterator<Item = &str> {
         self.labels
             .get(Self::FIRST_ZONES_LABEL)
@@ -113,6 +115,7 @@ impl ServiceSpec {
 
     /// How many zones may be updated at the same time.
     #[must_use]
+    #[doc(hidden)]
     pub fn zones_at_once(&self) -> usize {
         match self
             .labels

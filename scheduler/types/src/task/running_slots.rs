@@ -27,6 +27,7 @@ impl RunningSlot {
 pub type RunningSlots = Arc<Vec<RunningSlot>>;
 
 /// The slots of the tasks that have not ended.
+#[doc(hidden)]
 pub fn running_slots<'a>(tasks: impl Iterator<Item = &'a TaskReport>) -> RunningSlots {
     let live = tasks.filter(|task| !task.state.is_terminal());
     let mut slots = Vec::from_iter(live.map(|task| RunningSlot {
