@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use shoal_api_types::jobs::{DataJob, Job};
+use shoal_membership::NodeId;
 use shoal_scheduler::{view::NodeStatus, volume::CopyFailure};
 
 use super::{
@@ -26,10 +27,7 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
             snapshot,
             volumes,
         } => {
-            let keeper = keeper
-                .parse()
-                .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
-            json!(copies::fetch_copy(shared, keeper, &snapshot, &volumes).await?)
+            json!(copies::fetch_copy(shared, node_id(&keeper)?, &snapshot, &volumes).await?)
         }
         Job::FetchBackup {
             repository,
@@ -112,14 +110,8 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             zones,
             rate,
         } => {
-            json!(
-                backups::creating::create(
-                    shared,
-                    &repository,
-                    &backups::creating::Fleet { zones, rate }
-                )
-                .await?
-            )
+            let fleet = backups::creating::Fleet { zones, rate };
+            json!(backups::creating::create(shared, &repository, &fleet).await?)
         }
         DataJob::ListZones { repository } => {
             json!(backups::zones(Restic(shared, &repository)).await?)
@@ -134,15 +126,8 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             volume,
             rate,
         } => {
-            json!(
-                backups::staging::push(
-                    Restic(shared, &repository),
-                    &snapshot,
-                    (&node, volume),
-                    rate
-                )
-                .await?
-            )
+            let restic = Restic(shared, &repository);
+            json!(backups::staging::push(restic, &snapshot, (&node, volume), rate).await?)
         }
         DataJob::IsInFolder { anchor } => {
             let found = shared
@@ -175,13 +160,8 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             volumes,
             slot,
         } => {
-            let keeper = keeper
-                .parse()
-                .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
-            json!(
-                copies::reverting::revert(shared, (keeper, &snapshot), &volumes, slot.as_deref())
-                    .await?
-            )
+            let copy = (node_id(&keeper)?, snapshot.as_str());
+            json!(copies::reverting::revert(shared, copy, &volumes, slot.as_deref()).await?)
         }
         DataJob::Drill {
             app,
@@ -208,6 +188,11 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             )));
         }
     })
+}
+
+fn node_id(text: &str) -> Result<NodeId, CopyFailure> {
+    text.parse()
+        .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))
 }
 
 async fn disk_use(shared: &Shared) -> shoal_api_types::jobs::DiskUse {
