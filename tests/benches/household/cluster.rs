@@ -86,8 +86,11 @@ fn all_volumes(lab: &Lab, test: impl Fn(&Value) -> bool) -> bool {
     !protection.is_null() && items(&protection["Volumes"]).all(test)
 }
 
-pub(crate) fn is_data_on_first_machine(lab: &Lab) -> bool {
-    all_volumes(lab, |volume| volume["Node"] == "m1")
+/// Only folders return by themselves. Data that is only in volumes stays on its new machine.
+pub(crate) fn are_folders_on_first_machine(lab: &Lab) -> bool {
+    all_volumes(lab, |volume| {
+        volume["Folder"].is_null() || volume["Node"] == "m1"
+    })
 }
 
 pub(crate) fn has_copies(lab: &Lab) -> bool {

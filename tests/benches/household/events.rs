@@ -162,11 +162,11 @@ fn restore_power(home: &mut Home, course: &mut Course) {
     let booted = Instant::now();
     wait_for_cluster(home, course);
     if !until(home.form.patience, || {
-        cluster::is_data_on_first_machine(lab)
+        cluster::are_folders_on_first_machine(lab)
     }) {
         course
             .remarks
-            .push("some data is not back on the first machine".to_owned());
+            .push("some folders are not back on the first machine".to_owned());
     }
     course.waited = booted.elapsed();
 }
