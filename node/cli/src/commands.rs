@@ -90,7 +90,7 @@ pub(super) enum TopCommand {
     /// Manage volumes
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
-    /// Manage the snapshots that machines keep as copies of volumes
+    /// Manage snapshots: an app's data as it was at one moment
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
     /// Back up and restore the whole cluster
@@ -105,7 +105,7 @@ pub(super) enum TopCommand {
     /// Update apps, follow or cancel what happens to one, and list its earlier versions
     #[command(subcommand)]
     App(crate::app::AppCommand),
-    /// Manage the voters: the nodes that decide which node may run a singleton
+    /// Manage the voters: the nodes that grant leases to singletons and to apps with copies
     #[command(subcommand)]
     Voters(voters::VotersCommand),
     /// Show zones: groups of machines behind one uplink

@@ -43,7 +43,7 @@ pub(crate) struct UndoArgs {
 /// Subcommands of `app`.
 #[derive(Subcommand, Debug)]
 pub(crate) enum AppCommand {
-    /// Update apps to newer images, now or regularly; an update that fails goes back
+    /// Update apps to newer images, now or regularly; a failed update goes back if that loses no write
     Update(update::UpdateArgs),
     /// Follow the operation of an app until it ends, or show how the last one has ended
     Watch {
