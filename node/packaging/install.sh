@@ -1,4 +1,6 @@
 #!/bin/sh
+{ # With these braces, a download that is cut off is a syntax error.
+
 # Installs Shoal on this machine, or brings it up to date:
 #
 #   sh install.sh [FOLDER|URL]
@@ -98,7 +100,7 @@ from_repository() {
         die "$from can't be reached, or does not have the signature of Shoal's releases: nothing was installed"
     chown _apt "$folder/download"
     (cd "$folder/download" && apt-get "$@" download shoal) ||
-        die "$from has no intact package for $architecture: nothing was installed"
+        die "$from has no intact package for $architecture, or $folder is full: nothing was installed"
     package=$(cd "$folder" && echo download/*.deb)
     # A new machine has no lists yet, and would miss the recommended packages.
     apt-get -qq update || true
@@ -146,6 +148,7 @@ with_tar() {
 }
 
 main() {
+    case ${1:-} in -*) die "usage: sh install.sh [FOLDER|URL]" ;; esac
     [ "$(uname -s)" = Linux ] || die "Shoal runs only on Linux, and this is $(uname -s)"
     [ "$(id -u)" = 0 ] || die "only root can install programs: run it with sudo"
     [ -d /run/systemd/system ] ||
@@ -157,11 +160,12 @@ main() {
     architecture=$(architecture)
     folder=$(mktemp -d) || die "can't make a temporary folder: is the disk full?"
     trap 'rm -rf "$folder"' EXIT
+    trap 'die "interrupted: run this again to finish"' HUP INT TERM
     # apt reads packages as another user.
     chmod 755 "$folder"
     is_signed=
     case $from in *://*) is_signed=${release_key:+yes} ;; esac
-    [ -z "$is_signed" ] || echo "$release_key" | base64 -d > "$folder/shoal.gpg"
+    [ -z "$is_signed" ] || echo "$release_key" | base64 -d > "$folder/shoal.gpg" || die "can't write in $folder: is the disk full?"
     if ! has apt-get; then
         from_list tar.gz
     elif [ -n "$is_signed" ]; then
@@ -172,8 +176,11 @@ main() {
     needs_space
     if has apt-get; then with_apt; else with_tar; fi
     if has apt-get && [ -n "$is_signed" ]; then add_repository; fi
+    systemctl is-active --quiet shoal.service ||
+        die "Shoal is installed, but its agent does not run: see \`systemctl status shoal\`"
     has docker || has podman || echo "Containers need Docker, which this machine lacks. On Debian: apt install docker.io"
     echo "Shoal runs on this machine. Look at it with \`shoal node ls\`; join others with \`shoal join TOKEN\`."
 }
 
 main "$@"
+}

@@ -17,6 +17,12 @@ not_installed() {
     same "" "$(inside find /usr/bin /etc/apt -name 'shoal*')" "files"
 }
 
+# no_upgrade FOLDER|URL WORDS: `shoal machine upgrade` must fail with these words.
+no_upgrade() {
+    ! inside shoal machine upgrade --detach "$1" >"$said" 2>&1 || fail "it was accepted"
+    grep -q "$2" "$said" || fail "the output does not say: $2"
+}
+
 test_repository() {
     local served=$work/served url=http://127.0.0.1:8001 package
     mkdir "$served"
@@ -63,8 +69,27 @@ test_repository() {
     same "$node" "$(inside shoal info --format '{{.Swarm.NodeID}}')" "id of the node"
     ok
 
+    step "machine upgrade refuses a release without the signature of the installed one"
+    rm "$served"/shoal_*.deb
+    cp "$packages/older.deb" "$package"
+    sign_with second
+    no_upgrade "$url" "does not have the signature"
+    cp -r "$served" "$root/release"
+    no_upgrade /release "does not have the signature"
+    rm "$served/SHA256SUMS.sig"
+    no_upgrade "$url" "without a signature must be in a folder"
+    # These two get as far as the package.
+    rm "$root/release/SHA256SUMS.sig" "$root"/release/*.deb
+    no_upgrade /release "can't get ${package##*/}"
+    sign_with first
+    rm "$package"
+    no_upgrade "$url" "can't get ${package##*/}"
+    rm -r "$root/release"
+    ok
+
     kill "$server"
-    inside dpkg --purge shoal >"$said" 2>&1 || fail "dpkg failed"
+    # The later tests download with wget.
+    inside dpkg --purge shoal curl >"$said" 2>&1 || fail "dpkg failed"
     inside rm /first-install.sh /etc/apt/sources.list.d/shoal.sources /etc/apt/keyrings/shoal.gpg
     mv "$work/sources.list" "$root/etc/apt/"
     rm -r "$served"

@@ -6,6 +6,7 @@
 mod packages;
 mod remote;
 mod rounds;
+mod signature;
 mod uploading;
 
 use std::time::Duration;

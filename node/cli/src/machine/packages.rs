@@ -86,7 +86,9 @@ impl Packages {
             Self::Url(url) => {
                 let url = shlex::try_quote(url)
                     .map_err(|_| CliError::usage("the URL contains a zero byte"))?;
-                let fetch = format!("curl -fsSL {url}/{INSTALLER} || wget -qO- {url}/{INSTALLER}");
+                let fetch = format!(
+                    "if command -v curl >/dev/null; then curl -fsSL {url}/{INSTALLER}; else wget -nv -O- {url}/{INSTALLER}; fi"
+                );
                 let script =
                     format!("set -e; script=$({fetch}); printf %s \"$script\" | sh -s -- {url}");
                 return install(remote, &script).await;
@@ -112,17 +114,39 @@ impl Packages {
 }
 
 async fn install(remote: &Remote, script: &str) -> Result<(), CliError> {
+    // An empty installer succeeds.
+    let script = format!(
+        "{script} && {{ command -v shoal >/dev/null || {{ echo {INSTALLER} has installed nothing >&2; false; }}; }}"
+    );
     let quoted =
-        shlex::try_quote(script).map_err(|_| CliError::usage("a name contains a zero byte"))?;
-    remote
-        .as_root(&format!("sh -c {quoted}"), None)
-        .await
-        .map(|_| ())
+        shlex::try_quote(&script).map_err(|_| CliError::usage("a name contains a zero byte"))?;
+    match remote.as_root(&format!("sh -c {quoted}"), None).await {
+        Ok(_) => Ok(()),
+        Err(_) => Err(CliError::failed(format!(
+            "{}: the installation has failed: see the lines above",
+            remote.machine
+        ))),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const SCRIPT: &str = include_str!("../../../packaging/install.sh");
+
+    #[test]
+    fn an_installer_that_is_cut_off_is_a_syntax_error() {
+        let is_valid = |script: &str| {
+            let mut shell = std::process::Command::new("sh");
+            let checked = shell.args(["-n", "-c", script]).output();
+            checked.unwrap().status.success()
+        };
+        assert!(is_valid(SCRIPT));
+        for (end, _) in SCRIPT.trim_end().match_indices('\n').skip(1) {
+            assert!(!is_valid(&SCRIPT[..end]), "{end}");
+        }
+    }
 
     #[test]
     fn a_machine_gets_the_packages_of_its_own_architecture() {
@@ -159,9 +183,8 @@ mod tests {
             fs::write(folder.path().join(package), "").unwrap();
         }
         fs::write(folder.path().join(SUMS), list).unwrap();
-        let installer = include_str!("../../../packaging/install.sh");
-        let functions = installer.trim_end().strip_suffix("main \"$@\"").unwrap();
-        let script = format!("{functions}\nfrom=$1 folder=$1 architecture=amd64\nnewest deb");
+        let call = "\nfrom=$1 folder=$1 architecture=amd64\nnewest deb";
+        let script = SCRIPT.replace("\nmain \"$@\"", call);
         let mut shell = std::process::Command::new("sh");
         let output = shell.args(["-c", &script, "sh"]).arg(folder.path());
         let output = output.output().unwrap();

@@ -12,7 +12,7 @@ const QUESTIONS: &str = "dpkg --print-architecture 2>/dev/null || uname -m; id -
 
 /// A connection to another machine. All commands share it.
 pub(super) struct Remote {
-    machine: String,
+    pub(super) machine: String,
     /// Contains the socket of ssh's shared connection, so that ssh asks for a password only once.
     folder: TempDir,
     is_root: bool,

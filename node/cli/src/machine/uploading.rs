@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::File,
     io::Read,
+    path::Path,
     process::{Command, Stdio},
 };
 
@@ -14,7 +15,10 @@ use shoal_client::{error::CliError, query::Target};
 use shoal_host::architecture::word_of;
 use shoal_scheduler::maintenance::{Round, debian_architecture};
 
-use super::packages::{SUMS, Source};
+use super::{
+    packages::{SUMS, Source},
+    signature::{self, KEY, SIGNATURE},
+};
 use crate::{format::words::harmless, session::Session};
 
 /// In base64, a piece must fit into a request.
@@ -40,6 +44,7 @@ pub(super) async fn upload(
     open(source, SUMS)?
         .take(SUMS_BYTES_MAX)
         .read_to_end(&mut sums)?;
+    check_signature(source, &sums)?;
     let (sums, nodes) = (
         String::from_utf8_lossy(&sums),
         session.client.get::<Vec<Node>>("/nodes").await?,
@@ -72,7 +77,22 @@ pub(super) async fn upload(
     Ok((version.to_owned(), hashes.collect()))
 }
 
-/// The packages of the highest version. A prerelease, which has a tilde, is below its release.
+/// A folder without a signature has the user's own packages. All else needs the signature, if this machine knows the key.
+fn check_signature(source: &Source, sums: &[u8]) -> Result<(), CliError> {
+    let is_own = matches!(source, Source::Folder(folder) if !folder.join(SIGNATURE).exists());
+    if is_own || !Path::new(KEY).exists() {
+        return Ok(());
+    }
+    let signature = open(source, SIGNATURE).map_err(|error| {
+        CliError::failed(format!(
+            "{error}. Nothing was changed. Packages without a signature must be in a folder"
+        ))
+    })?;
+    signature::check(sums, signature, Path::new(KEY))
+        .map_err(|error| CliError::failed(format!("{error}. Nothing was changed")))
+}
+
+/// The packages of the highest version. A prerelease is below its release. It has a tilde, or a hyphen if it is published.
 fn newest(sums: &str) -> Vec<Listed<'_>> {
     let mut all = Vec::from_iter(sums.lines().filter_map(|line| {
         let (hash, name) = line
@@ -98,7 +118,7 @@ fn newest(sums: &str) -> Vec<Listed<'_>> {
         )
     };
     let highest = all.iter().map(|one| one.version).max_by_key(|version| {
-        let (release, before) = version.split_once('~').unwrap_or((version, ""));
+        let (release, before) = version.split_once(['~', '-']).unwrap_or((version, ""));
         (numbers(release), before.is_empty(), numbers(before))
     });
     all.retain(|one| Some(one.version) == highest);
@@ -186,6 +206,7 @@ mod tests {
         let names = [
             "shoal_0.9.0_amd64.deb",
             "shoal_0.10.0~rc.2_amd64.deb",
+            "shoal_0.10.0-rc.3_amd64.deb",
             "shoal_0.10.0_amd64.deb",
             "*shoal_0.10.0_arm64.deb",
             "shoal-1.0.0-amd64.tar.gz",
