@@ -89,6 +89,8 @@ impl Applying {
             .extend([path.clone(), split(path).0.to_vec()]);
         match change {
             Change::Open { is_new, .. } => {
+                let mut flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+                // With `CREATE`, Linux refuses even root another user's file in a sticky folder (`fs.protected_regular`).
                 if *is_new
                     || !place
                         .path
@@ -96,15 +98,10 @@ impl Applying {
                         .is_ok_and(|found| found.is_file())
                 {
                     folder::remove(&place.path)?;
+                    flags |= OFlags::CREATE;
                 }
-                self.open = Some(
-                    rustix::fs::open(
-                        &place.path,
-                        OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-                        Mode::RUSR | Mode::WUSR,
-                    )?
-                    .into(),
-                );
+                self.open =
+                    Some(rustix::fs::open(&place.path, flags, Mode::RUSR | Mode::WUSR)?.into());
                 Ok(())
             }
             Change::Put(entry) => self.put(entry, &place.path, open),

@@ -56,7 +56,8 @@ impl Folder {
         let opened = rustix::fs::openat2(
             &self.0,
             path,
-            flags | OFlags::CLOEXEC,
+            // Without `NOFOLLOW`, another user's link in a sticky folder gives "permission denied" (`fs.protected_symlinks`).
+            flags | OFlags::CLOEXEC | OFlags::NOFOLLOW,
             Mode::empty(),
             ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS,
         );
@@ -100,7 +101,7 @@ impl Folder {
     }
 
     pub(crate) fn metadata(&self, path: &[u8]) -> io::Result<Option<fs::Metadata>> {
-        self.reach(path, OFlags::PATH | OFlags::NOFOLLOW)?
+        self.reach(path, OFlags::PATH)?
             .map(|found| found.metadata())
             .transpose()
     }

@@ -92,6 +92,18 @@ fn a_standby_equals_the_last_whole_round_of_a_random_tree() {
     }
 }
 
+/// To show a fault, this needs root, and Debian's values of `fs.protected_regular` and `fs.protected_symlinks`.
+#[test]
+fn files_and_links_of_another_user_in_a_sticky_folder_are_copied() {
+    let mut pair = Pair::new();
+    pair.sh("mkdir -m 1777 sessions; seq 9999 >sessions/a; ln -s a sessions/link");
+    pair.sh("[ $(id -u) != 0 ] || chown -h 33 sessions/*");
+    pair.round().unwrap();
+    pair.sh("printf X | dd of=sessions/a conv=notrunc,nocreat status=none");
+    pair.round().unwrap();
+    pair.assert_has(&pair.home());
+}
+
 #[test]
 fn a_round_costs_what_has_changed() {
     let mut pair = Pair::new();
