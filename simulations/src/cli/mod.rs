@@ -20,7 +20,7 @@ use shoal_sim::hostile::Lies;
 
 /// Simulates whole clusters in virtual time; every run can be repeated exactly
 #[derive(Parser, Debug)]
-#[command(name = "shoal-sim", version, arg_required_else_help = true)]
+#[command(name = "shoal-sim", version = env!("SHOAL_SIM_VERSION"), arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -50,3 +50,14 @@ fn the_built_in_plans_find_their_samples_and_accept_other_traces() {
         assert!(is_done && printed.contains(&line), "{printed}");
     }
 }
+
+#[test]
+fn the_program_names_the_commit_that_its_results_record() {
+    let (is_done, printed) = simulator(&Folder::with(&[task(1, 0, 20, 1, 1)]), "--version");
+    let version = env!("CARGO_PKG_VERSION");
+    let expected = match option_env!("SHOAL_COMMIT") {
+        Some(commit) => format!("shoal-sim {version} ({commit})\n"),
+        None => format!("shoal-sim {version}\n"),
+    };
+    assert_eq!((is_done, printed), (true, expected));
+}
