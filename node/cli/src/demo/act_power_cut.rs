@@ -158,8 +158,7 @@ impl<'a> Healing<'a> {
             if let Some(time) = healed_at.filter(|_| self.noticed == self.watched) {
                 let all = format!("all {} replicas run again", snapshot.running().len());
                 let all = output.tone(Tone::Good, all);
-                let budget = "(target: 2.5 s in the median)";
-                output.after(time, &format!("{all} {budget}"))?;
+                output.after(time, &all)?;
 
                 return Ok(snapshot);
             }
