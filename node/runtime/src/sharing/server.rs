@@ -68,9 +68,10 @@ pub(crate) const CAPABILITIES: [&str; 5] =
 /// `node`: the name of this node. The error is for users.
 pub(crate) fn needs(node: &str, mounts: &Mounts) -> Result<Needs, String> {
     let exists = |path: &&str| Path::new(path).exists();
+    // Shoal's package only suggests this one, because it recommends an SSH server.
     let sftp_server = SFTP_SERVERS.into_iter().find(exists).ok_or_else(|| {
         format!(
-            "{node} lacks sftp-server. To install it there: sudo apt install openssh-sftp-server"
+            "{node} lacks sftp-server. To install it there: sudo apt install --no-install-recommends openssh-sftp-server"
         )
     })?;
     let program =
