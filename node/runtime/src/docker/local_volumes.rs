@@ -181,8 +181,9 @@ impl EngineClient {
     pub async fn create_volume(
         &self,
         name: &str,
-        labels: HashMap<String, String>,
+        mut labels: HashMap<String, String>,
     ) -> Result<LocalVolume, EngineRefusal> {
+        labels.remove(labels::BEFORE_COPY);
         // Podman refuses a name that exists.
         if let Some(found) = self.volume(name).await? {
             return Ok(found);

@@ -376,10 +376,11 @@ async fn take_over(
         }
         ContainerOwner::Ours(launch) => *launch,
     };
-    let (first, launch) = (launch.task, shared.holders.read(&id).unwrap_or(launch));
+    let first = launch.task;
     if shared.tasks().values().any(|task| task.first == first) {
         return None;
     }
+    let launch = shared.holders.adopt(&id, first).unwrap_or(launch);
     let options = None::<InspectContainerOptions>;
     let inspected = docker.inspect_container(&id, options).await;
     let began_at = inspected.as_ref().ok().map(super::observed::started_at);

@@ -75,9 +75,11 @@ fn kind(mount: &Mount) -> Result<models::MountType, Unfit> {
 
 fn volume(options: &VolumeOptions) -> MountVolumeOptions {
     let driver = options.driver_config.as_ref();
+    let mut labels = options.labels.clone();
+    labels.remove(super::labels::BEFORE_COPY);
     MountVolumeOptions {
         no_copy: Some(options.no_copy),
-        labels: Some(options.labels.clone().into_iter().collect()),
+        labels: Some(labels.into_iter().collect()),
         driver_config: driver.map(|driver| MountVolumeOptionsDriverConfig {
             name: (!driver.name.is_empty()).then(|| driver.name.clone()),
             options: Some(driver.options.clone().into_iter().collect()),

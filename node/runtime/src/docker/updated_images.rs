@@ -37,7 +37,7 @@ impl EngineClient {
         );
         let mut all = Vec::new();
         for (launch, container) in live {
-            if shared.holders.read(&container).is_some() {
+            if launch.spec.keeps_containers() {
                 all.extend(self.updated_image(launch, &container).await);
             }
         }

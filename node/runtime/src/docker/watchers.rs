@@ -199,8 +199,12 @@ impl Shared {
     }
 
     pub(super) fn set_container(&self, task: TaskId, container: &str) {
-        if let Some(known) = self.tasks().get_mut(&task) {
+        let launch = self.change(task, |known| {
             known.container = Some(container.to_owned());
+            known.launch.clone()
+        });
+        if let Some(launch) = launch {
+            self.holders.record(container, &launch);
         }
     }
 
