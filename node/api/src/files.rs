@@ -224,6 +224,8 @@ async fn encrypted(
     let managers = view.nodes.values().filter(|node| !node.is_demoted);
     // In a locked cluster, no other machine gets the key before it may run a task with the secret.
     let managers = managers.filter(|_| !view.people.grants.is_locked());
+    // Constraints may exclude any other machine. The peer knows which, and seals the key to the rest at once.
+    let managers = managers.filter(|_| !spec.labels.contains_key(FileSpec::CONSTRAINTS_LABEL));
     // The managers of other shops must not get a zone's value.
     let placeholder = spec.name.rsplit_once('.').map(|(name, _)| name);
     let is_of_zone = view

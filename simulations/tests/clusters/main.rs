@@ -37,6 +37,7 @@ mod rules;
 mod same_name;
 mod same_volume;
 mod schedules;
+mod secret_readers;
 mod secrets;
 mod short_cuts;
 mod singletons;

@@ -29,7 +29,7 @@ fn secret(person: u8) -> SecretKey {
 }
 
 /// The first three people are admins.
-fn add(person: u8) -> Order {
+pub(super) fn add(person: u8) -> Order {
     let (role, namespace) = if person < 3 {
         ("admin", "")
     } else {
@@ -63,7 +63,7 @@ fn grant_of(world: &World, node: usize, person: u8) -> Option<GrantId> {
 }
 
 /// Gives an order as `shoal connect` does. Returns whether it was carried out.
-fn signed(world: &mut World, node: usize, person: Option<u8>, mut order: Order) -> bool {
+pub(super) fn signed(world: &mut World, node: usize, person: Option<u8>, mut order: Order) -> bool {
     if let Some(person) = person {
         let Some(grant) = grant_of(world, node, person) else {
             return false;

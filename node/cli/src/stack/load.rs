@@ -1,6 +1,7 @@
 //! Reads Compose files, and turns them into the plan of a stack.
 
 use std::{
+    collections::BTreeSet,
     fs::File,
     io::{self, Write},
     os::fd::IntoRawFd,
@@ -8,8 +9,10 @@ use std::{
 };
 
 use serde_json::Value;
+use shoal_api_types::objects::spec;
 use shoal_compose as compose;
 use shoal_compose::{Environment, Loaded, Options, Source};
+use shoal_scheduler::spec::{FileReference, FileSpec, ServiceSpec};
 
 use super::{dialects, files::FilePlan};
 
@@ -60,6 +63,26 @@ pub(crate) fn open(files: &[PathBuf]) -> Result<Vec<Source>, String> {
     files.iter().map(open).collect()
 }
 
+/// The value of a secret's [`FileSpec::CONSTRAINTS_LABEL`]. `None`: no constraints keep it away from any machine.
+pub(crate) fn constraints_of(loaded: &Loaded, secret: &str) -> Option<String> {
+    let services = loaded.project.services.iter();
+    let users = services
+        .map(|one| spec::of_service(&one.spec).task_template)
+        .filter(|task| {
+            task.container_spec
+                .secrets
+                .iter()
+                .any(|one| one.name() == secret)
+        });
+    let lists = BTreeSet::from_iter(users.map(|task| {
+        let mut constraints = task.placement.constraints;
+        constraints.retain(|one| one != ServiceSpec::EXTRAS_CONSTRAINT);
+        constraints
+    }));
+    (!lists.is_empty() && !lists.contains(&Vec::new()))
+        .then(|| serde_json::json!(lists).to_string())
+}
+
 impl StackPlan {
     /// The plan without `config`.
     pub(crate) fn of(loaded: &Loaded) -> Result<Self, String> {
@@ -69,6 +92,10 @@ impl StackPlan {
             .flat_map(|(is_secret, files)| {
                 files.iter().map(move |file| {
                     let value = loaded.values.get(&(is_secret, file.name.clone()));
+                    let constraints = is_secret.then(|| constraints_of(loaded, &file.name));
+                    let label = constraints
+                        .flatten()
+                        .map(|json| (FileSpec::CONSTRAINTS_LABEL.to_owned(), json));
                     Ok(FilePlan {
                         is_secret,
                         name: file.name.clone(),
@@ -76,7 +103,7 @@ impl StackPlan {
                             .map(|value| in_memory(value.as_bytes()))
                             .transpose()?
                             .or(file.file.clone()),
-                        labels: file.labels.clone().into_iter().collect(),
+                        labels: file.labels.clone().into_iter().chain(label).collect(),
                         template_driver: file.template_driver.clone(),
                     })
                 })

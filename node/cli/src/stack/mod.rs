@@ -14,6 +14,7 @@ mod versions;
 
 use clap::{Args, Subcommand};
 pub use files::FilePlan;
+pub(crate) use load::constraints_of;
 pub use load::{LoadStack, StackPlan, load_stack};
 use shoal_api_types::objects::Service;
 use shoal_client::{

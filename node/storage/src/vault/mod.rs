@@ -82,6 +82,13 @@ pub async fn order_for_managers(
     readers.retain(|(node, _)| {
         !(labels.contains_key(shoal_scheduler::spec::zone::LABEL) && view.is_distant(*node))
     });
+    // An edit is only for the nodes that can open the files which it replaces.
+    if let Some(edited) = labels
+        .get(FileSpec::EDIT_LABEL)
+        .and_then(|id| view.secrets.get(&id.parse().ok()?))
+    {
+        readers.retain(|(node, _)| *node == view.this_node || edited.readers.contains(node));
+    }
     let sealed = tokio::task::spawn_blocking(move || encrypt(id, &value, &readers));
     let sealed = sealed.await.map_err(|error| error.to_string())?;
     let sealed = sealed.map_err(|error| error.to_string())?;

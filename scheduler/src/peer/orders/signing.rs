@@ -4,11 +4,12 @@
 
 use super::draft::Draft;
 use crate::{
-    access::{Grant, GrantId},
+    access::{Grant, GrantId, Kind, Verb},
     order::{Drafted, Order, OrderError},
+    payload::ServiceRecord,
     peer::knowledge::Desired,
-    registry::{Denied, is_order, kind, may, may_if_signed},
-    spec::namespace,
+    registry::{Denied, Write, is_order, kind, may, may_if_signed},
+    spec::{FileKind, ServiceSpec, namespace},
 };
 
 /// Refuses an order that the grant does not allow. This runs first, because later errors could reveal other people's objects. Some
@@ -81,11 +82,43 @@ pub(super) fn drafted(
         .writes()
         .iter()
         .try_for_each(|write| may_if_signed(write, desired.registry.grants()))?;
+    writes
+        .of_person()
+        .try_for_each(|write| check_stored_files(desired, write))?;
     Ok(Drafted {
         writes,
         id: draft.id,
         warnings: draft.warnings,
     })
+}
+
+/// Refuses a service with a revision of an app's stored files, unless its person may read these. Its task could print them.
+///
+/// This is no part of [`may`]: that sees no secret behind an id, and must judge as older nodes do.
+fn check_stored_files(desired: &Desired, write: &Write) -> Result<(), Denied> {
+    let spec = || {
+        let payload = write.payload.as_deref();
+        let payload = payload.filter(|_| write.key.kind == kind::SERVICE)?;
+        let record: ServiceRecord = serde_json::from_slice(payload).ok()?;
+        serde_json::from_str::<ServiceSpec>(record.spec.get()).ok()
+    };
+    let grants = desired.registry.grants();
+    let Some((Err(why), spec)) = write
+        .grant()
+        .and_then(|id| grants.known(id))
+        .map(|grant| grant.check_rule(Verb::Write, Kind::Secrets))
+        .zip(spec())
+    else {
+        return Ok(());
+    };
+    let mut secrets = desired.catalog.files().of(FileKind::Secret);
+    match secrets.find(|file| file.is_revision() && desired.uses(&spec, file)) {
+        Some(file) => Err(Denied::Beyond(format!(
+            "secret {} has the stored files of an app, and {why}",
+            file.record.spec.name
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Whether the person has to sign a draft before it is written.

@@ -41,8 +41,9 @@ pub(crate) fn planned(
     known.revisions.plan += 1;
     // This node may have to confirm other slots now. Or it has drawn its share of slots.
     known.placing.count_soon(&known.config, &known.clock);
-    if known.desired.registry.trust().has_demoted() {
-        // A demoted node may open only the secrets of the tasks that are placed on it.
+    if known.desired.registry.trust().has_demoted() || known.desired.registry.grants().is_locked() {
+        // A demoted node may open only the secrets of the tasks that are placed on it. In a locked cluster, the keys of
+        // stored files depend on which nodes are up.
         sealing.secrets_changed(&known.desired, &known.clock);
     }
 }

@@ -26,7 +26,7 @@ use crate::{
     },
     placement::{self, Weight, keepers},
     sites::SiteSecret,
-    spec::{FileKind, FileSpec},
+    spec::{Availability, FileKind, FileSpec, ServiceSpec},
     task::{FileId, ServiceId, Slot},
     volume,
 };
@@ -42,6 +42,8 @@ const TURNS_MAX: usize = 10;
 const KEPT: Duration = Duration::from_secs(60);
 /// How long a node waits for the driver or the disk before it tries again.
 const AGAIN: Duration = Duration::from_secs(5);
+/// The level of features from which nodes know [`FileSpec::CONSTRAINTS_LABEL`].
+const CONSTRAINTS_LEVEL: u32 = 7;
 
 /// Secrets whose keys have to be sealed or removed.
 #[derive(Debug, Default)]
@@ -304,11 +306,11 @@ fn readers_by_use<'a>(
     let mut readers: BTreeSet<NodeId> = managers
         .filter(|node| is_for_managers || may_run(node))
         .collect();
-    if readers.is_empty() && known.desired.registry.grants().is_locked() {
-        // Any keeper may be hacked, so the key stays where it is.
-        readers.extend(known.desired.sealed_keys(secret.record.id).into_keys());
-    } else if readers.is_empty() {
-        readers.extend(keepers(secret.record.id, known.desired.promoted()));
+    if readers.is_empty() {
+        readers.extend(match known.desired.registry.grants().is_locked() {
+            true => keepers_when_locked(known, secret),
+            false => keepers_by_constraints(known, secret),
+        });
     }
     let trust = known.desired.registry.trust();
     if trust.has_demoted() {
@@ -333,6 +335,53 @@ fn readers_by_use<'a>(
         }));
     }
     readers
+}
+
+/// The managers that keep a secret which none of them needs. If it names the constraints of its services, those come first
+/// that could run them. So other machines get no key before the services are created, nor after they have got a new value.
+fn keepers_by_constraints(known: &Knowledge, secret: &File) -> Vec<NodeId> {
+    let (desired, record) = (&known.desired, &secret.record);
+    // An older node would seal the key to the other keepers again and again.
+    let mut roster = desired.catalog.roster().values();
+    let label = record.spec.labels.get(FileSpec::CONSTRAINTS_LABEL);
+    let lists: Vec<Vec<String>> = label
+        .filter(|_| !roster.any(|node| node.facts.lacks_level(CONSTRAINTS_LEVEL)))
+        .and_then(|json| serde_json::from_str(json).ok())
+        .unwrap_or_default();
+    let specs = Vec::from_iter(lists.into_iter().map(|constraints| {
+        let mut spec = ServiceSpec::default();
+        spec.task_template.placement.constraints = constraints;
+        spec
+    }));
+    let suited = desired.promoted().filter(|id| {
+        specs.iter().any(|spec| {
+            let node = known.placement_node(id);
+            node.availability != Availability::Drain
+                && placement::meets_constraints(spec, *id, &node)
+        })
+    });
+    match keepers(record.id, suited) {
+        none if none.is_empty() => keepers(record.id, desired.promoted()),
+        chosen => chosen,
+    }
+}
+
+/// The same in a locked cluster. Any keeper may be hacked, so the key stays where it is. But only one manager keeps an app's
+/// stored files: the one that has taken them. While it is down, the others may have the last keys, and keep them.
+fn keepers_when_locked(known: &Knowledge, secret: &File) -> Vec<NodeId> {
+    let (desired, id) = (&known.desired, secret.record.id);
+    let held = desired.sealed_keys(id);
+    let only = secret.is_revision().then(|| {
+        let holders = desired.promoted().filter(|node| held.contains_key(node));
+        desired
+            .creator_of(secret)
+            .filter(|creator| desired.promoted().any(|node| node == *creator))
+            .or_else(|| keepers(id, holders).first().copied())
+    });
+    match only.flatten() {
+        Some(node) if node == known.me() || known.nodes.presence.is_alive(&node) => vec![node],
+        _ => held.into_keys().collect(),
+    }
 }
 
 /// The nodes on which tasks of a service are placed.

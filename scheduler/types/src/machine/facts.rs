@@ -53,7 +53,7 @@ pub struct NodeFacts {
     /// Which later features the node's program knows. 1: devices, start order, schedules, and images from other nodes.
     /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers. 4: last copies, and the settings
     /// `together` and `pause_share` of volumes. 5: the grace of leases of data, containers that stay
-    /// stopped, and the namespaces of other stacks.
+    /// stopped, and the namespaces of other stacks. 6: standbys, and certificates by DNS. 7: the constraints of secrets.
     #[serde(skip_serializing_if = "is_zero")]
     pub feature_level: u32,
     /// The paths of the devices that services ask for, each with whether the machine has it.
@@ -73,7 +73,7 @@ const fn is_zero(number: &u32) -> bool {
 
 impl NodeFacts {
     /// The [level of features](Self::feature_level) of this program.
-    pub const FEATURE_LEVEL: u32 = 6;
+    pub const FEATURE_LEVEL: u32 = 7;
 
     /// Whether the node's program is known to lack a level of features. A new member tells its facts only a moment after
     /// it has joined.

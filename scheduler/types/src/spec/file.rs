@@ -109,6 +109,11 @@ impl FileSpec {
     pub const MANAGERS_LABEL: &'static str = "shoal.for-managers";
     /// The label of a secret with newer files than the one whose id it names. The same nodes can open both.
     pub const EDIT_LABEL: &'static str = "shoal.edit-of";
+    /// The label of a secret whose services all have constraints: a JSON list with the constraints of each. While no service
+    /// uses the secret, only nodes that meet those of one service keep its key. Older nodes let only admins set further labels
+    /// that begin with `shoal.`.
+    #[doc(hidden)]
+    pub const CONSTRAINTS_LABEL: &'static str = "com.docker.stack.constraints";
 }
 
 #[cfg(test)]

@@ -28,6 +28,20 @@ pub(crate) struct File {
     pub(crate) updated_at: Duration,
 }
 
+impl File {
+    /// Whether it is a revision of an app's stored files. Clients give these names such as `shop.files-3-1a2b`.
+    pub(crate) fn is_revision(&self) -> bool {
+        let id = self.record.spec.name.rsplit_once(".files-");
+        let parts = id.and_then(|(_, id)| id.split_once('-'));
+        self.kind == FileKind::Secret
+            && parts.is_some_and(|(number, random)| {
+                number.parse::<u64>().is_ok()
+                    && random.len() == 4
+                    && u16::from_str_radix(random, 16).is_ok()
+            })
+    }
+}
+
 /// All secrets and configs. Two of them may have the same name if they were created on two sides of a partition.
 /// Each service then uses the one from its own side.
 #[derive(Clone, Debug, Default)]
@@ -184,6 +198,15 @@ impl Desired {
             .filter_map(|payload| codec::decode::<Sealed>(payload).ok())
             .flat_map(|sealed| sealed.keys)
             .collect()
+    }
+
+    /// The node that took the order to create a file.
+    pub(crate) fn creator_of(&self, file: &File) -> Option<NodeId> {
+        let (key, _) = self.catalog.files().entries_of(file.record.id).next()?;
+        let history = self.registry.read(key)?.write.history();
+        // After many changes of its labels, the history lacks that order.
+        let creation = history.iter().rfind(|order| !order.existed);
+        creation.or(history.first()).map(|order| order.node)
     }
 
     /// The new payload for the entry with a secret's keys. Fields of newer versions are kept.
