@@ -3,7 +3,7 @@
 //! The rules are in Docker's manual, "Env file syntax". A quoted value may span several lines. ` #` starts a comment.
 //! Variables are replaced except in single quotes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use super::{Dialect, substitute};
 
@@ -63,6 +63,43 @@ pub(crate) fn parse(
         }
     }
     Ok(())
+}
+
+/// A line of a file of variables, or several if its value spans them.
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Definition<'a> {
+    /// The variable's name.
+    pub name: &'a str,
+    /// Its value, in which no variable is replaced. `None`: the line has only the name.
+    pub value: Option<String>,
+    /// Its bytes in the file.
+    pub place: Range<usize>,
+}
+
+/// The definitions in a file of variables, up to its first error.
+#[doc(hidden)]
+#[must_use]
+pub fn definitions(text: &str) -> Vec<Definition<'_>> {
+    let mut all = Vec::new();
+    let mut rest = text.trim_start_matches('\u{feff}').trim_start();
+    while !rest.is_empty() {
+        if rest.starts_with('#') {
+            rest = split_line(rest).1.trim_start();
+            continue;
+        }
+        let Ok(read) = statement(rest, Dialect::Compose, |text| Ok(text.to_owned())) else {
+            break;
+        };
+        let start = text.len() - rest.len();
+        all.push(Definition {
+            name: read.name,
+            value: read.value,
+            place: start..start + text[start..text.len() - read.rest.len()].trim_end().len(),
+        });
+        rest = read.rest.trim_start();
+    }
+    all
 }
 
 fn statement<'a>(

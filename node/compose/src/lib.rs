@@ -38,6 +38,8 @@ mod yaml;
 use std::{collections::BTreeMap, path::PathBuf};
 
 pub use diagnostic::{ComposeErrors, Diagnostic, Severity};
+#[doc(hidden)]
+pub use dotenv::{Definition, definitions};
 pub use file_system::{FileSystem, without_dots};
 use node::Node;
 pub use source::{Environment, Source};

@@ -1,5 +1,7 @@
 //! Gives the cluster the files of a deployment, and tells users if these would undo somebody's changes.
 
+mod withholding;
+
 use std::{
     collections::BTreeSet,
     io::{IsTerminal, stdin},
@@ -94,6 +96,7 @@ pub(super) struct Store<'a> {
 
 impl<'a> Store<'a> {
     pub(super) async fn fetch(session: &Session, project: &'a Project) -> Result<Self, CliError> {
+        withholding::leave_out_secrets(project);
         let revisions = Revisions::of(session, project.name()).await?;
         // The machines that can open it may be down.
         let newest = revisions::open(session, project.name(), None)
@@ -200,6 +203,7 @@ impl<'a> Store<'a> {
             .iter()
             .flat_map(|newest| &newest.files.bundles)
             .filter(|(path, _)| !active.contains(&project.folder().join(path)))
+            .filter(|(path, _)| !files.left_out.contains(*path))
         {
             files
                 .bundles

@@ -13,7 +13,11 @@ use super::{
     draft::{Draft, MOUNTS, SECRETS},
     project::{Project, key},
 };
-use crate::{FilePlan, session::Session, stack::in_memory};
+use crate::{
+    FilePlan,
+    session::Session,
+    stack::{constraints_of, in_memory},
+};
 
 /// Replaces a bind mount by a secret with its files. Returns false if the files can't travel.
 pub(super) fn replace(
@@ -197,7 +201,9 @@ pub(super) fn read_all(
 ) -> Result<(), CliError> {
     for file in files {
         let (path, value) = (file.file.clone(), read(project, file)?);
-        if let Some(path) = path.filter(|_| !project.is_stored() && is_confined(file, drafts)) {
+        // Machines that the constraints exclude could open the stored files.
+        let is_confined = file.is_secret && constraints_of(&project.loaded, &file.name).is_some();
+        if let Some(path) = path.filter(|_| is_confined) {
             let (mut stored, path) = (project.files.borrow_mut(), key(project.folder(), &path));
             // An empty file or a folder needs its bundle.
             if value.is_none() && stored.bundles.remove(&path).is_some() {
@@ -217,29 +223,6 @@ pub(super) fn read_all(
         }
     }
     Ok(())
-}
-
-/// Whether constraints keep a secret away from some machines. These could open the stored files.
-fn is_confined(file: &FilePlan, drafts: &[Draft]) -> bool {
-    let mut users = drafts
-        .iter()
-        .map(Draft::spec)
-        .filter(|spec| {
-            spec.container()
-                .secrets
-                .iter()
-                .any(|one| one.name() == file.name)
-        })
-        .peekable();
-    file.is_secret
-        && users.peek().is_some()
-        && users.all(|spec| {
-            spec.task_template
-                .placement
-                .constraints
-                .iter()
-                .any(|one| one != ServiceSpec::EXTRAS_CONSTRAINT)
-        })
 }
 
 fn targets(references: &[impl FileReference], name: &str, folder: &str) -> Vec<String> {

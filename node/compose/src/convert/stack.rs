@@ -183,6 +183,7 @@ impl Stack<'_> {
                 .check_readable(file.as_ref())
                 .map(|()| None),
             (None, Some(content), None) => Ok(Some(content.to_owned())),
+            (None, None, Some(name)) if self.is_left_out(name) => Ok(None),
             (None, None, Some(name)) => self
                 .environment
                 .variables
@@ -192,6 +193,19 @@ impl Stack<'_> {
                 .ok_or_else(|| format!("the variable {name} is not set")),
             _ => Err("needs one of file, content, environment or external: true".to_owned()),
         }
+    }
+
+    /// Whether a variable is not set, and a file of variables has only its name. Stored files name the variable of a secret
+    /// so if they lack its value. The secret that the cluster has then stays.
+    fn is_left_out(&self, variable: &str) -> bool {
+        let names_it = |text: &String| {
+            let all = crate::definitions(text);
+            all.iter()
+                .any(|one| one.name == variable && one.value.is_none())
+        };
+        self.dialect.is_compose()
+            && !self.environment.variables.contains_key(variable)
+            && self.report.system.texts().values().any(names_it)
     }
 
     fn volumes(&mut self) -> Vec<VolumeRequest> {
