@@ -3,6 +3,7 @@
 //! A standby has the name of the repository with its history, and its round has an id like that of a snapshot. So the peer
 //! treats both alike. Older nodes can restore only snapshots, so copies are those until all nodes are upgraded.
 
+mod demoted;
 pub(crate) mod history;
 mod mirror_snapshot;
 pub(crate) mod origin;
@@ -70,6 +71,8 @@ struct State {
     /// Since when no home has called.
     idle_since: Option<Instant>,
     history_failed_at: Option<Instant>,
+    /// Whether the log has said that this demoted machine can't remove it.
+    was_left_on_worker: bool,
     /// When a round has filled the disk, and the free bytes without that round.
     ran_full: Option<(Instant, u64)>,
 }

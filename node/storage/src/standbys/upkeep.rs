@@ -219,6 +219,7 @@ fn has_volumes(shared: &Shared, names: &[String]) -> bool {
 pub(crate) async fn remove_unused(shared: &Shared) {
     locked(&shared.standbys.baselines)
         .retain(|(name, _), _| shared.home_of(name) == Some(shared.me()));
+    super::demoted::remove_standbys(shared).await;
     for held in shared.all_standbys().await {
         let idle_for = locked(&held.state)
             .idle_since

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use shoal_membership::NodeId;
 
-use super::volume::copies::has_copies;
+use super::volume::copies::{copies_of, has_copies};
 use crate::{
     peer::knowledge::{Desired, desired::files::File},
     registry::{Key, kind},
@@ -131,6 +131,31 @@ pub(super) fn data_held_by(desired: &Desired, node: &NodeId) -> Option<String> {
     lost.into_iter()
         .chain(copied)
         .reduce(|lost, copied| format!("{lost}. {copied}"))
+}
+
+/// A warning about the copies that a demoted node keeps, because the machine with their data is down.
+pub(super) fn copies_kept_by(
+    desired: &Desired,
+    node: &NodeId,
+    is_up: impl Fn(&NodeId) -> bool,
+) -> Option<String> {
+    let kept = desired.catalog.homes().filter(|(slot, home)| {
+        !desired.catalog.per_zone().contains(&slot.0)
+            && home
+                .node
+                .parse()
+                .is_ok_and(|home| home != *node && !is_up(&home))
+            && copies_of(desired, slot)
+                .iter()
+                .any(|(keeper, _)| keeper == node)
+    });
+    let volumes = BTreeSet::from_iter(kept.flat_map(|(_, home)| home.volumes().cloned()));
+    let volumes = list(volumes.into_iter().collect(), NAMES_MAX)?;
+    let node = desired.name_for_people(node);
+    Some(format!(
+        "{node} keeps its readable standbys of these volumes while the machine with their data is down: {volumes}. To restore \
+         one, promote {node} again"
+    ))
 }
 
 /// The slots that can't run without this node, because it has their only data. Each has the name of a volume. `None`:

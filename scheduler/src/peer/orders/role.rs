@@ -58,6 +58,9 @@ pub(super) fn draft_demotion(
     let mut warnings: Vec<String> = node_warnings::secrets_read_by(desired, &node)
         .into_iter()
         .collect();
+    warnings.extend(node_warnings::copies_kept_by(desired, &node, |home| {
+        *home == desired.me() || nodes.presence.is_alive(home)
+    }));
     let mut specs = desired.catalog.services().values().map(|one| &one.spec);
     if desired.promoted().count() <= 3
         && specs.any(|spec| spec.needs_lease() && !spec.is_per_zone())

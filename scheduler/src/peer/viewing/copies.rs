@@ -78,6 +78,10 @@ fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bo
             .into_iter()
             // After a move or a restore, the home may have a copy itself. That protects nothing.
             .filter(|(keeper, _)| Some(*keeper) != node)
+            // A demoted node deletes its standby, unless the home has failed.
+            .filter(|(keeper, _)| {
+                desired.may_keep_data(keeper, slot.0) || !node.as_ref().is_some_and(is_up)
+            })
             .map(snapshot)
             .collect(),
         set_aside: aside.map(snapshot).collect(),
