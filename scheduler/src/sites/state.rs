@@ -195,7 +195,8 @@ fn answer(view: &ClusterView, service: &ServiceView) -> (Answer, Option<(Health,
     let running = view.tasks.values().filter(|task| {
         task.report.service == service.id
             && task.node_is_alive
-            && [task.report.state, task.report.desired] == [TaskState::Running; 2]
+            && task.report.desired == TaskState::Running
+            && (task.report.state == TaskState::Running || task.report.is_unhealthy())
     });
     let nodes = running
         .filter_map(|task| view.nodes.get(&task.node))

@@ -233,6 +233,12 @@ impl TaskReport {
         self.state >= TaskState::Running && self.pid == Some(0)
     }
 
+    /// Whether the engine calls the task's container unhealthy, and the task goes on all the same.
+    #[must_use]
+    pub fn is_unhealthy(&self) -> bool {
+        !self.state.is_terminal() && self.message.contains(crate::spec::Extras::UNHEALTHY)
+    }
+
     /// A running task of which nothing else is known.
     #[must_use]
     pub fn running(id: TaskId, service: ServiceId, slot: Slot) -> Self {

@@ -13,6 +13,8 @@ use shoal_net::directory::{
     Task,
 };
 use shoal_scheduler::{
+    app::Updates,
+    recovery::DataOverview,
     spec::{self, PublishMode},
     task::{Slot, TaskState},
     view::{Clients, ClusterView, NodeStatus, ServiceView, TaskView},
@@ -20,15 +22,17 @@ use shoal_scheduler::{
 use tokio::sync::watch;
 
 use super::{
+    admission::Admission,
     attached, guests,
     published::{self, protocol},
     sites,
 };
 
 /// Returns the service directory for the current view of the cluster, and the options that go with it. They are
-/// updated with each new view. Must be called within a tokio runtime.
+/// updated with each new view. `overview` must change before its view. Must be called within a tokio runtime.
 pub(crate) fn follow(
     mut view: watch::Receiver<Arc<ClusterView>>,
+    overview: watch::Receiver<DataOverview>,
     mut late_guests: watch::Receiver<BTreeSet<TaskId>>,
 ) -> (watch::Receiver<Arc<Directory>>, BalancerOptions) {
     let (overlays, current_overlay) = watch::channel(Arc::default());
@@ -37,7 +41,7 @@ pub(crate) fn follow(
     let (directories, mut current) =
         watch::channel(Arc::new(Directory::empty(view.borrow().this_node)));
     let update = move |view: Arc<ClusterView>| {
-        let new = Arc::new(directory(&view));
+        let new = Arc::new(directory(&view, &overview.borrow().updates));
         let only = published::addresses(view.services.values(), &new.published);
         let mut overlay = super::overlay::of(&view);
         overlay.late_guests = guests.borrow().clone();
@@ -65,7 +69,8 @@ pub(crate) fn follow(
     (current, options)
 }
 
-fn directory(view: &ClusterView) -> Directory {
+fn directory(view: &ClusterView, updates: &BTreeMap<String, Updates>) -> Directory {
+    let admission = Admission::of(view, updates);
     let nodes = view.nodes.iter().map(|(id, node)| {
         let node = Node {
             name: node.hostname.clone(),
@@ -74,7 +79,10 @@ fn directory(view: &ClusterView) -> Directory {
         };
         (*id, node)
     });
-    let tasks = view.tasks.values().map(|one| (backend(one), task(one)));
+    let tasks = view
+        .tasks
+        .values()
+        .map(|one| (backend(one), task(one, &admission)));
     let mut services = services(view);
     let sites = sites::of(view.services.values(), &mut services);
     let published = published::of(view.services.values());
@@ -84,7 +92,7 @@ fn directory(view: &ClusterView) -> Directory {
         networks: networks(view),
         services,
         tasks: tasks.collect(),
-        backends: backends(view),
+        backends: backends(view, &admission),
 
         published,
         site_ports: match sites.is_empty() {
@@ -104,7 +112,7 @@ fn backend(task: &TaskView) -> Backend {
     }
 }
 
-fn task(task: &TaskView) -> Task {
+fn task(task: &TaskView, admission: &Admission) -> Task {
     let mut host_ports = BTreeMap::new();
     for port in task.report.ports.iter().filter(|port| port.host != 0) {
         if let Some(protocol) = protocol(port.protocol) {
@@ -119,11 +127,11 @@ fn task(task: &TaskView) -> Task {
             Slot::Number(number) => Some(number),
             Slot::Node(_) => None,
         },
-        is_running: task.report.state == TaskState::Running,
+        is_running: task.report.state == TaskState::Running || admission.admits(task),
         node_is_alive: task.node_is_alive,
-        takes_connections: task.takes_connections(),
-        serves: task.serves(),
-        has_address: task.has_address(),
+        takes_connections: admission.takes_connections(task),
+        serves: admission.serves(task),
+        has_address: admission.takes_connections(task) && task.clients != Clients::None,
         host_ports,
     }
 }
@@ -222,14 +230,14 @@ fn known_ports(view: &ClusterView) -> BTreeMap<ServiceId, BTreeSet<Port>> {
 }
 
 /// The tasks of each service that take clients, on this node and on all nodes that are ready.
-fn backends(view: &ClusterView) -> BTreeMap<ServiceId, Vec<Backend>> {
+fn backends(view: &ClusterView, admission: &Admission) -> BTreeMap<ServiceId, Vec<Backend>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     let mut slots = BTreeSet::new();
     for task in view.tasks.values() {
         // Only one task counts for each slot and node. So a hostile node gets no additional clients by reporting
         // several tasks for one slot.
         let slot = (task.report.service, task.report.slot, task.node);
-        if task.serves() && answers(view, task.node) && slots.insert(slot) {
+        if admission.serves(task) && answers(view, task.node) && slots.insert(slot) {
             all.entry(task.report.service)
                 .or_default()
                 .push(backend(task));
@@ -259,6 +267,14 @@ mod tests {
     use shoal_scheduler::task::TaskAddress;
 
     use super::*;
+
+    fn directory(view: &ClusterView) -> Directory {
+        super::directory(view, &BTreeMap::new())
+    }
+
+    fn backends(view: &ClusterView) -> BTreeMap<ServiceId, Vec<Backend>> {
+        directory(view).backends
+    }
 
     #[test]
     fn only_one_task_of_a_node_counts_for_each_slot() {
@@ -317,7 +333,7 @@ mod tests {
 
     /// Scripts that wait for a port rely on this.
     #[test]
-    fn a_task_gets_clients_only_when_it_is_healthy() {
+    fn a_task_of_a_stack_gets_clients_only_when_it_is_healthy() {
         let mut view = samples::view("n", &[samples::service(1, r#"{"Name":"web"}"#)]);
         let mut one = samples::task(7, 1, 1, 1);
         for (state, expected) in [(TaskState::Starting, false), (TaskState::Running, true)] {

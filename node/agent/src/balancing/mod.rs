@@ -3,6 +3,7 @@
 //! The data path knows no specs, plans or reports. This module fills the service directory from the cluster's view. So
 //! it decides which tasks get clients, and which nodes may use a network.
 
+mod admission;
 mod attached;
 mod directory;
 mod guests;

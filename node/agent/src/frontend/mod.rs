@@ -113,15 +113,22 @@ impl Start {
         let virtual_addresses = VirtualAddresses::default();
         let certificates = watch::Sender::<Arc<Certificates>>::default();
         let known = certificates.subscribe();
-        let balancer = self.serve(&endpoint, &view, &virtual_addresses, known, &facts, &stop);
+        let orders = mpsc::channel(QUEUE);
+        let storage = self.start_storage(&tunnels, orders.0.clone(), &stop);
+        let balancer = self.serve(
+            &endpoint,
+            (&view, &storage),
+            &virtual_addresses,
+            known,
+            &facts,
+            &stop,
+        );
         let mut machine = AgentInfo::of_this_machine(
             facts.hostname.clone(),
             self.args.data_dir.clone(),
             endpoint.local_addr(),
         );
         machine.tls_port = self.args.api_tls.map(|address| address.port());
-        let orders = mpsc::channel(QUEUE);
-        let storage = self.start_storage(&tunnels, orders.0.clone(), &stop);
         let (handle, requests) = self.connect_api(
             machine,
             &shown,
@@ -355,7 +362,7 @@ impl Start {
     fn serve(
         &self,
         endpoint: &Endpoint,
-        view: &watch::Receiver<Arc<ClusterView>>,
+        (view, storage): (&watch::Receiver<Arc<ClusterView>>, &Storage),
         virtual_addresses: &VirtualAddresses,
         certificates: watch::Receiver<Arc<Certificates>>,
         facts: &NodeFacts,
@@ -365,8 +372,11 @@ impl Start {
         let networks = self.engine.networks();
         let none = || watch::channel(Arc::new(LocalNetworks::without_engine())).1;
         let networks = networks.unwrap_or_else(none);
-        let (directory, mut options) =
-            balancing::follow(view.clone(), self.engine.client().late_guests());
+        let (directory, mut options) = balancing::follow(
+            view.clone(),
+            storage.overview(),
+            self.engine.client().late_guests(),
+        );
         options.tunnel = self.engine.tunnel();
         options.connections_max = self.args.max_connections.map(|number| number as usize);
         options.memory_bytes = facts.memory_bytes.try_into().ok();

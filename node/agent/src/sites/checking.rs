@@ -27,7 +27,7 @@ fn served(view: &ClusterView) -> BTreeMap<ServiceId, (u64, BTreeSet<TaskId>)> {
     for task in view
         .tasks
         .values()
-        .filter(|task| task.node == view.this_node && task.serves())
+        .filter(|task| task.node == view.this_node && (task.serves() || task.report.is_unhealthy()))
     {
         if let Some(service) = view.services.get(&task.report.service)
             && service.spec.labels.contains_key(ServiceSpec::HOST_LABEL)

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use shoal_api_types::restoring;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    spec::Extras,
     task::{ServiceId, TaskState},
     view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView, Trouble, harmless},
 };
@@ -133,14 +134,15 @@ pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Ala
 fn trouble_of(view: &ClusterView, task: &TaskView) -> Option<(ServiceId, String)> {
     let report = &task.report;
     let goes_on = task.node_is_alive && (report.is_halted() || !report.state.is_terminal());
-    let service = view
-        .services
-        .get(&report.service)
-        .filter(|_| goes_on && !report.error.is_empty())?;
+    let trouble = match report.error.as_str() {
+        "" => report.is_unhealthy().then_some(Extras::UNHEALTHY)?,
+        error => error,
+    };
+    let service = view.services.get(&report.service).filter(|_| goes_on)?;
     let (name, node) = (&service.spec.name, failures::node_name(view, task.node));
     Some((
         service.id,
-        harmless(&format!("{name} on {node}: {:.400}", report.error)),
+        harmless(&format!("{name} on {node}: {trouble:.400}")),
     ))
 }
 
@@ -326,6 +328,23 @@ mod tests {
         );
         assert_eq!(current(&crashed(run), &alarms, SECOND * 120), alarms);
         assert!(current(&crashed(run), &alarms, SECOND * 130).is_empty());
+    }
+
+    #[test]
+    fn an_unhealthy_container_raises_an_alarm_while_its_check_fails() {
+        for state in [TaskState::Starting, TaskState::Running] {
+            let sick = crashed(|next| {
+                run(next);
+                (next.state, next.restarts) = (state, 0);
+                next.message = format!("started; {}", Extras::UNHEALTHY);
+            });
+            let alarms = current(&sick, &Alarms::new(), SECOND * 999);
+            assert_eq!(
+                Vec::from_iter(alarms.values()),
+                ["web on pi: its health check fails"]
+            );
+            assert!(current(&crashed(run), &alarms, SECOND * 999).is_empty());
+        }
     }
 
     #[test]

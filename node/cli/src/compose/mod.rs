@@ -20,6 +20,7 @@ mod events;
 mod exec;
 mod folders;
 mod fresh_start;
+mod health;
 mod homes;
 mod images;
 mod listing;

@@ -1,15 +1,14 @@
 //! `shoal compose ps`: the newest task of each replica of a project.
 
-use std::time::Duration;
-
 use clap::Args;
 use serde_json::Value;
 use shoal_api_types::objects::{Task, TaskStatus};
-use shoal_client::{error::CliError, query::Target};
+use shoal_client::error::CliError;
 
 use super::{
     Selection,
     cluster::{Cluster, Deployed, exit_status, has_ended, status},
+    health::inspect,
     summary,
 };
 use crate::{
@@ -39,8 +38,6 @@ const LAYOUT: Layout = Layout {
     quiet: "ID",
 };
 
-/// Only its engine knows whether a container is paused or healthy. It may be slow or out of reach.
-const INSPECT_TIME_MAX: Duration = Duration::from_secs(2);
 const STATES: [&str; 7] = [
     "paused",
     "restarting",
@@ -101,9 +98,10 @@ pub(super) async fn run(
         }));
         tasks.retain(|task| args.all || !wanted.is_empty() || !has_ended(task));
         for (task, engine) in tasks.iter().zip(
-            futures_util::future::join_all(tasks.iter().map(|task| state_of(session, task))).await,
+            futures_util::future::join_all(tasks.iter().map(|task| inspect(session, task))).await,
         ) {
-            let engine = engine.unwrap_or_default();
+            // Only its engine knows whether a container is paused or healthy.
+            let engine = engine.unwrap_or_default()["State"].take();
             let row = row_of(service, task, &engine, &cluster, args.no_trunc);
             if wanted.is_empty()
                 || wanted
@@ -136,18 +134,6 @@ fn status_filter(text: &str) -> Result<String, &'static str> {
         .ok_or("write status=STATE")
 }
 
-/// What its engine says about the state of a running container.
-async fn state_of(session: &Session, task: &Task) -> Option<Value> {
-    let id = Some(task.container_id()).filter(|id| !id.is_empty() && !has_ended(task))?;
-    let found: Value = session
-        .client
-        .patient(INSPECT_TIME_MAX)
-        .get(Target::new("/containers").segment(id).segment("json"))
-        .await
-        .ok()?;
-    Some(found["State"].clone())
-}
-
 fn row_of(
     service: &Deployed,
     task: &Task,
@@ -165,6 +151,14 @@ fn row_of(
     let (state, words) = match task.status.state.as_str() {
         _ if has_ended(task) => ("exited", status(task)),
         _ if engine["Paused"] == true => ("paused", "Up (Paused)".to_owned()),
+        "starting" | "running" if !task.container_id().is_empty() => {
+            let words = match engine["Health"]["Status"].as_str() {
+                Some("starting") => "Up (health: starting)".to_owned(),
+                Some(health @ ("healthy" | "unhealthy")) => format!("Up ({health})"),
+                _ => status(task),
+            };
+            ("running", words)
+        }
         state => (state, status(task)),
     };
     let (slot, reference) = (

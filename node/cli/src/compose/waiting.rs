@@ -5,7 +5,7 @@ use std::time::Duration;
 use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
 
-use super::cluster::Deployed;
+use super::{cluster::Deployed, health};
 use crate::{
     session::Session,
     wait,
@@ -102,5 +102,12 @@ pub(super) async fn wait_for(
         on_interrupt: "The services go on starting in the background: see `shoal compose ps`."
             .to_owned(),
     };
-    wait::run_until(session, &wait, goal).await
+    let began = tokio::time::Instant::now();
+    wait::run_until(session, &wait, goal).await?;
+    match goal {
+        Goal::RunningOrComplete => {
+            health::until_healthy(session, &wait.services, began, limit).await
+        }
+        _ => Ok(()),
+    }
 }

@@ -31,30 +31,39 @@ pub(super) async fn run(
 ) -> Result<(), HookError> {
     let running = async {
         for hook in hooks {
-            let options = CreateExecOptions {
-                cmd: Some(hook.command),
-                env: Some(hook.env),
-                user: Some(hook.user),
-                working_dir: Some(hook.dir),
-                privileged: Some(hook.privileged),
-                attach_stdout: Some(true),
-                ..CreateExecOptions::default()
-            };
-            let id = docker.create_exec(container, options).await?.id;
-            if let StartExecResults::Attached { mut output, .. } =
-                docker.start_exec(&id, None).await?
-            {
-                while let Some(Ok(_)) = output.next().await {}
-            }
-            if let Some(status @ 1..) = docker.inspect_exec(&id).await?.exit_code {
-                return Err(HookError::Status(status));
-            }
+            run_one(docker, container, hook).await?;
         }
         Ok(())
     };
     tokio::time::timeout(TIME_MAX, running)
         .await
         .unwrap_or(Err(HookError::Late))
+}
+
+/// Runs one command, without a time limit.
+pub(super) async fn run_one(docker: &Docker, container: &str, hook: Hook) -> Result<(), HookError> {
+    let options = CreateExecOptions {
+        cmd: Some(hook.command),
+        env: Some(hook.env),
+        user: Some(hook.user),
+        working_dir: Some(hook.dir),
+        privileged: Some(hook.privileged),
+        attach_stdout: Some(true),
+        ..CreateExecOptions::default()
+    };
+    let id = docker.create_exec(container, options).await?.id;
+    if let StartExecResults::Attached { mut output, .. } = docker.start_exec(&id, None).await? {
+        while let Some(Ok(_)) = output.next().await {}
+    }
+    // A command may close its output before it ends.
+    loop {
+        let state = docker.inspect_exec(&id).await?;
+        match (state.running, state.exit_code) {
+            (Some(true), _) => tokio::time::sleep(Duration::from_millis(100)).await,
+            (_, Some(0)) => return Ok(()),
+            (_, status) => return Err(HookError::Status(status.unwrap_or(-1))),
+        }
+    }
 }
 
 /// Like [`run`], but a failure is only logged: it must not keep a container from stopping.

@@ -61,6 +61,7 @@ mod pause_guard;
 mod pause_timing;
 mod pins;
 mod preparing;
+mod probing;
 mod pulling;
 mod quiet_tasks;
 mod ranges;

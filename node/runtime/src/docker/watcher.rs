@@ -28,6 +28,7 @@ use super::{
     error::EngineError,
     last_seen::LastSeen,
     observed::{Observed, address, gone, observe},
+    probing::Probing,
     watchers::{Shared, Task, Watched},
 };
 use crate::{Assignment, Change, Live, files::TaskFilesFolder, wish::Wish};
@@ -188,10 +189,11 @@ impl Watcher {
     }
 
     async fn run_to_end(&mut self, found: Option<FoundContainer>) -> Change {
+        let probing = Probing::new(now());
         match self.container(found).await {
             Ok(container) => {
                 self.shared.volumes.started(self.task());
-                self.follow(container).await
+                self.follow(container, probing).await
             }
             Err(no) => {
                 // An inherited container keeps its files, unless it may be the reason why the task can't start.
@@ -224,7 +226,7 @@ impl Watcher {
     }
 
     /// Watches a container until it has ended.
-    async fn follow(&mut self, mut container: String) -> Change {
+    async fn follow(&mut self, mut container: String, mut probing: Probing) -> Change {
         let (mut was_asked_to_stop, mut was_unhealthy) = (false, false);
         let mut stopping: Option<AbortOnDropHandle<()>> = None;
         let mut last_seen = LastSeen::never(&self.shared);
@@ -274,7 +276,7 @@ impl Watcher {
                 .set_addresses(self.task(), Some(&found));
             let is_excused =
                 matches!(observed, Observed::Unhealthy(_)) && self.is_unhealthy_by_freeze(&found);
-            match observed {
+            match self.as_under_compose(observed, &mut probing, &docker, &found) {
                 Observed::Ended(end) => {
                     let Shared { engine, ends, .. } = &*self.shared;
                     let ended_with_engine =
@@ -284,17 +286,10 @@ impl Watcher {
                 }
                 // It does not run yet. Wait for the next event.
                 Observed::Created => {}
-                Observed::Unhealthy(_) if is_excused => {}
+                _ if is_excused => {}
                 Observed::Live(change) => {
                     self.check_start_by_hand(&container, &change).await;
                     self.tell_live(change);
-                }
-                // The task keeps its state: it runs if it was healthy before.
-                Observed::Unhealthy(mut live) if self.launch.spec.extras().runs_unhealthy => {
-                    if !matches!(self.told, Some(Change::Running(_))) {
-                        live.warnings.push(Extras::UNHEALTHY.to_owned());
-                        self.tell(Change::Starting(live));
-                    }
                 }
                 Observed::Unhealthy(live) => {
                     was_unhealthy = true;
@@ -317,12 +312,50 @@ impl Watcher {
             let patience = self.launch.spec.container().stop_grace() + STOP_MARGIN;
             tokio::select! {
                 () = self.look.notified() => {}
+                () = probing.news() => {}
                 Ok(()) = self.wishes.changed() => {}
                 () = sleep(patience), if is_stopping => {}
                 // If it stays unhealthy, the engine sends no further event.
                 () = sleep(RETRY_MAX), if is_excused => {}
             }
         }
+    }
+
+    /// The container of a Compose project goes on whatever its health is. Its task runs from the first success of its check.
+    fn as_under_compose(
+        &self,
+        observed: Observed,
+        probing: &mut Probing,
+        docker: &Docker,
+        found: &ContainerInspectResponse,
+    ) -> Observed {
+        if !self.launch.spec.extras().runs_unhealthy {
+            return observed;
+        }
+        let (mut live, has_passed) = match observed {
+            Observed::Live(Change::Starting(live)) => {
+                let has_passed = probing.has_passed(docker, found, live.pid);
+                (live, has_passed)
+            }
+            Observed::Unhealthy(mut live) => {
+                probing.end();
+                // Long warnings are cut.
+                live.warnings.insert(0, Extras::UNHEALTHY.to_owned());
+                (live, false)
+            }
+            other => {
+                probing.end();
+                return other;
+            }
+        };
+        Observed::Live(match &self.told {
+            Some(Change::Running(known)) if known.pid == live.pid => {
+                live.since = known.since;
+                Change::Running(live)
+            }
+            _ if has_passed => Change::Running(live),
+            _ => Change::Starting(live),
+        })
     }
 
     /// Asks the engine about the task's container until the engine answers. `None`: the container is gone, or it has
@@ -395,7 +428,7 @@ impl Watcher {
             // Don't report the same process in the same state again.
             (Some(Change::Running(known)), Change::Running(live))
             | (Some(Change::Starting(known)), Change::Starting(live))
-                if known.pid == live.pid =>
+                if known.pid == live.pid && known.warnings == live.warnings =>
             {
                 return;
             }

@@ -13,6 +13,7 @@ use crate::{
     },
     placement::PREFERRED_LABEL,
     reconcile::{Outcome, SlotKey},
+    spec::Extras,
     task::{FETCHING, TaskId, TaskReport, TaskState},
     view::NodeFacts,
     volume,
@@ -55,11 +56,7 @@ impl Running {
         let state = state_to_report(change.state, was_stopping);
         self.measuring.note_change(&task.report, change.state, now);
         let at = change.at.map_or(wall, |at| at.min(wall));
-        let message = match (message_of(state), change.remark.as_str()) {
-            (message, "") => message.to_owned(),
-            (message, remark) => format!("{message}; {remark}"),
-        };
-        if !task.advance(state, &message, at) {
+        if !task.advance(state, &message_with(state, &change.remark), at) {
             if !was_stopping && report_container(&mut task.report, &change) {
                 report_progress(&mut task.report, &change);
                 publishing::own_tasks_changed(known, out);
@@ -241,7 +238,7 @@ fn state_to_report(found: TaskState, was_stopping: bool) -> TaskState {
 }
 
 /// A task counts as `Starting` as soon as its runtime has it. This adds what the runtime reports until the task runs: how far
-/// its image is, and then its container and addresses. Returns whether the report has changed.
+/// its image is, and then its container, addresses and ports. Returns whether the report has changed.
 fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
     let is_under_way = |state| matches!(state, TaskState::Preparing | TaskState::Starting);
     if !is_under_way(report.state) || !is_under_way(change.state) {
@@ -256,17 +253,22 @@ fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
     if !change.container.is_empty() {
         report.container.clone_from(&change.container);
         report.addresses.clone_from(&change.addresses);
+        report.ports.clone_from(&change.ports);
     }
     *report != before
 }
 
-/// Other programs can stop, start and replace the container of a task that goes on. Returns whether the report has changed.
+/// Other programs can stop, start and replace the container of a task that goes on, and its health can change. Returns whether
+/// the report has changed.
 fn report_container(report: &mut TaskReport, change: &TaskChange) -> bool {
     if report.state.is_terminal() || change.container.is_empty() {
         return false;
     }
     let before = report.clone();
     report.error.clone_from(&change.error);
+    if report.is_unhealthy() != change.remark.contains(Extras::UNHEALTHY) {
+        report.message = message_with(report.state, &change.remark);
+    }
     if report.state == TaskState::Running {
         report_process(report, change, TaskState::Running);
     }
@@ -295,6 +297,13 @@ fn report_process(report: &mut TaskReport, change: &TaskChange, state: TaskState
 fn has_started(state: TaskState) -> bool {
     use TaskState::{Complete, Failed, Running, Starting};
     matches!(state, Starting | Running | Complete | Failed)
+}
+
+fn message_with(state: TaskState, remark: &str) -> String {
+    match remark {
+        "" => message_of(state).to_owned(),
+        remark => format!("{}; {remark}", message_of(state)),
+    }
 }
 
 fn message_of(state: TaskState) -> &'static str {

@@ -393,3 +393,29 @@ fn a_task_reports_its_addresses_before_it_is_healthy() {
         addresses
     );
 }
+
+#[test]
+fn a_task_reports_each_change_of_its_health() {
+    let (mut running, mut known, mut out) = owner_of_web("");
+    known.life.is_settled = true;
+    running.poll(&mut known, &mut out);
+    let id = known.tasks.own.live().next().unwrap().report.id;
+    let fails = crate::spec::Extras::UNHEALTHY;
+    for (state, remark) in [
+        (TaskState::Starting, ""),
+        (TaskState::Starting, fails),
+        (TaskState::Running, ""),
+        (TaskState::Running, fails),
+        (TaskState::Running, ""),
+    ] {
+        let news = TaskChange {
+            container: "c".into(),
+            remark: remark.into(),
+            ..change(id, state)
+        };
+        running.task_changed(&mut known, &mut out, news);
+        let report = &known.tasks.own.live().next().unwrap().report;
+        let found = (report.state, report.is_unhealthy());
+        assert_eq!(found, (state, remark == fails), "{}", report.message);
+    }
+}
