@@ -173,6 +173,12 @@ impl Lab {
         crate::Api(self.socket(machine).trim_start_matches("unix:").into())
     }
 
+    /// The API of a machine's engine.
+    #[must_use]
+    pub fn engine_api(&self, machine: usize) -> crate::Api {
+        crate::Api(self.folder.join(format!("m{machine}/run/docker.sock")))
+    }
+
     /// The number of machines.
     #[must_use]
     pub fn size(&self) -> usize {
@@ -262,6 +268,17 @@ impl Lab {
     #[must_use]
     pub fn agent_folder(&self, machine: usize) -> PathBuf {
         self.folder.join(format!("m{machine}/shoal"))
+    }
+
+    /// The folder in which a machine's agent notes its [`Pauses`](crate::Pauses), until the machine's next boot.
+    #[must_use]
+    pub fn pause_notes(&self, machine: usize) -> PathBuf {
+        let process = std::fs::read_to_string(self.folder.join(format!("m{machine}/machine.pid")));
+        format!(
+            "/proc/{}/root/var/lib/shoal/paused",
+            process.unwrap_or_default().trim()
+        )
+        .into()
     }
 
     /// The log of a machine's agent so far.

@@ -1,6 +1,10 @@
 //! Freezes and thaws the control group of a container, without the engine.
 
-use std::{collections::BTreeSet, fs, io};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    time::{Duration, Instant},
+};
 
 use nix::unistd::Pid;
 
@@ -35,6 +39,35 @@ impl Freezer {
 
     pub(crate) fn freeze(&self) -> io::Result<()> {
         self.write("FROZEN", "1")
+    }
+
+    /// Waits until all processes stand still, after [`Self::freeze`]. Those that wait for a disk follow late.
+    pub(crate) fn await_standstill(&self, limit: Duration) -> io::Result<()> {
+        let is_still = |file: &String| match file.strip_suffix("cgroup.freeze") {
+            Some(group) => fs::read_to_string(format!("{group}cgroup.events"))
+                .map(|events| events.lines().any(|line| line == "frozen 1")),
+            None => fs::read_to_string(file).map(|state| state.trim() == "FROZEN"),
+        };
+        let began = Instant::now();
+        // A group that is gone has no process.
+        for attempt in 1_u32.. {
+            if self.0.iter().all(|file| is_still(file).unwrap_or(true)) {
+                break;
+            } else if began.elapsed() > limit {
+                return Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "a process of the container hangs in the kernel",
+                ));
+            }
+            std::thread::sleep(Duration::from_millis(1));
+            // With version 1, a process can wait for ever for a frozen one, such as the child of its vfork. runc does the same.
+            if attempt % 50 == 0 && self.0.iter().any(|file| file.ends_with("/freezer.state")) {
+                self.thaw()?;
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            self.freeze()?;
+        }
+        Ok(())
     }
 
     pub(crate) fn thaw(&self) -> io::Result<()> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_tests::{LAB_IMAGE, Lab, within};
+use shoal_tests::{LAB_IMAGE, Lab, Pauses, within};
 
 use super::{STARTED, print_row, shown};
 
@@ -28,45 +28,18 @@ volumes:
     }
 }
 
-/// Fills the volume with folders of 1,000 empty files, and lets the agent copy it. The engine's events tell the pauses.
+/// Fills the volume with folders of 1,000 empty files, and lets the agent copy it.
 fn median_pause(lab: &Lab, folders: u32) -> Duration {
     lab.run(&["end", "1"]).ok();
     let fill = format!(
-        "cd /var/lib/docker/volumes/app_data/_data; for d in $(seq {folders}); do [ -d $d ] || (mkdir $d; cd $d; touch $(seq 1000)); done; date +%s"
+        "cd /var/lib/docker/volumes/app_data/_data; for d in $(seq {folders}); do [ -d $d ] || (mkdir $d; cd $d; touch $(seq 1000)); done"
     );
-    let since = lab.run(&["run", "1", "sh", "-c", &fill]).ok().to_owned();
+    lab.run(&["run", "1", "sh", "-c", &fill]).ok();
+    let mut watched = Pauses::watch(&[lab.pause_notes(1)], "app_db");
     lab.run(&["agent", "1"]).ok();
     within(Duration::from_secs(1_800), "snapshots", || {
         std::thread::sleep(Duration::from_secs(5));
-        let events = lab.engine(
-            1,
-            &[
-                "events",
-                "--since",
-                &since,
-                "--until",
-                "0s",
-                "-f",
-                "event=pause",
-                "-f",
-                "event=unpause",
-                "--format",
-                "{{.Action}} {{.TimeNano}}",
-            ],
-        );
-        let lines = events
-            .checked()?
-            .lines()
-            .skip_while(|line| line.starts_with("unpause"));
-        let times =
-            Vec::from_iter(lines.filter_map(|line| line.split_once(' ')?.1.parse::<u64>().ok()));
-        let mut pauses = Vec::from_iter(
-            times
-                .as_chunks()
-                .0
-                .iter()
-                .map(|[begin, end]| Duration::from_nanos(end - begin)),
-        );
+        let mut pauses = watched.lengths();
         pauses.sort();
         let state = lab
             .try_ask(2, "GET", "/shoal/v1/volumes?homes-only=true", None)?

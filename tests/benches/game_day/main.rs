@@ -283,24 +283,19 @@ impl Day {
         );
     }
 
-    fn print_pauses(&self) {
+    fn print_pauses(&self, notes: PathBuf) {
         const SECONDS: u32 = 180;
         // The first two copies come sooner than the later ones.
         self.wait(60);
         self.wait_for_copies(10..40);
-        let events = self.on(1, &format!(
-            "docker -H $ENGINE events --until $(($(date +%s) + {SECONDS})) -f event=pause -f event=unpause -f label=com.docker.swarm.service.name=shop_db --format '{{{{.TimeNano}}}}'"
-        ));
-        let times = Vec::from_iter(
-            events
-                .lines()
-                .map(|time| Duration::from_nanos(time.parse().unwrap())),
-        );
-        let paused: Duration = times.chunks_exact(2).map(|pair| pair[1] - pair[0]).sum();
+        let mut pauses = shoal_tests::Pauses::watch(&[notes], "shop-db");
+        self.wait(SECONDS.into());
+        let lengths = pauses.lengths();
+        let paused: Duration = lengths.iter().sum();
         let percent = paused.as_secs_f64() * 100.0 / f64::from(SECONDS);
         println!(
             "In {SECONDS} s without a failure, the database was paused {} times, for {percent:.2} % of the time.\n",
-            times.len() / 2
+            lengths.len()
         );
     }
 }
@@ -315,9 +310,11 @@ fn main() {
     let is_mirrored = std::env::args().any(|word| word == "--mirror");
     let package =
         std::env::args().find_map(|word| word.strip_prefix("--emulated=").map(PathBuf::from));
+    let mut pause_notes = PathBuf::new();
     let site: Box<dyn Site> = if let Some(package) = &package {
         Box::new(Emulated::up(package))
     } else if let Some(lab) = Lab::up_with(3, "LAB_DISKS", if is_mirrored { "4G" } else { "2G" }) {
+        pause_notes = lab.pause_notes(1);
         Box::new(lab)
     } else {
         return;
@@ -325,7 +322,7 @@ fn main() {
     let mut day = Day::begin(site, is_mirrored);
     match package {
         None if is_mirrored && is_wanted("ten") => day.print_power_cuts(),
-        None if is_wanted("pauses") => day.print_pauses(),
+        None if is_wanted("pauses") => day.print_pauses(pause_notes),
         _ => {}
     }
     println!(

@@ -2,7 +2,7 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use shoal_tests::{LAB_IMAGE, Lab, Said, within};
+use shoal_tests::{LAB_IMAGE, Lab, Pauses, Said, within};
 
 use super::{
     ALL, Turn,
@@ -170,7 +170,7 @@ fn a_task_is_resumed_although_it_was_paused_while_a_command_started_in_it() {
             .checked()
             .map(drop)
     });
-    // The engine refuses this while it lists the container as paused.
+    // The engine refuses this while the container is paused.
     inside(lab, &task, "test -p /pipe");
     assert_eq!(lab.wait_until_settled("raced_db", 1, &[1], SOON), [task]);
     remove_stack(lab, "raced");
@@ -289,19 +289,10 @@ fn a_task_is_not_paused_if_its_file_system_has_snapshots() {
             ])
         };
         run(&format!("truncate -s 128M $0; {mount}")).ok();
-        let task = deploy(lab, kind, "limit: 10m");
+        let mut pauses = Pauses::watch(&[lab.pause_notes(1)], kind);
+        deploy(lab, kind, "limit: 10m");
         snapshot_of(lab, &format!("{kind}_db"));
-        let filter = format!("container={}", task.1);
-        let events = lab.engine(
-            1,
-            &[
-                "events", "--since", "10m", "--until", "0s", "--filter", &filter,
-            ],
-        );
-        assert!(
-            events.ok().contains("start") && !events.ok().contains("pause"),
-            "{events:?}"
-        );
+        assert_eq!(pauses.order(), "");
         remove_stack(lab, kind);
         within(SOON, "no snapshot of the file system is left", || {
             let said = run(list);

@@ -35,10 +35,13 @@ impl Watcher {
         }))
     }
 
-    /// Whether a container counts as unhealthy only because of checks that failed while it was frozen.
+    /// Whether a container counts as unhealthy only because of checks that failed while it was frozen, by its fence or for a snapshot.
     pub(super) fn is_unhealthy_by_freeze(&self, found: &ContainerInspectResponse) -> bool {
         let until = self.shared.fences.frozen_until(self.task());
-        until.is_some_and(|until| super::observed::failing_since(found) < until)
+        let first = super::observed::last_checks(found)
+            .last()
+            .unwrap_or_default();
+        until.is_some_and(|until| first.start < until) || self.shared.gate.has_spoilt_check(found)
     }
 
     /// Tells the fence which container it guards. Call this before the container starts.

@@ -1,11 +1,15 @@
 //! Counts the pauses and the starts of commands that are under way, for `pause_timing.rs`.
 
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
 use tokio::sync::watch;
 
 #[derive(Clone, Default)]
 pub(super) struct Gate {
     pub(super) pauses: Count,
     pub(super) commands: Count,
+    /// The last pause of each container, by its name, in time since 1970.
+    pub(super) spans: watch::Sender<BTreeMap<String, Range<Duration>>>,
 }
 
 #[derive(Clone, Default)]

@@ -2,6 +2,7 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr},
+    ops::Range,
     time::Duration,
 };
 
@@ -133,8 +134,10 @@ fn retries(found: &ContainerInspectResponse) -> i64 {
     retries.filter(|retries| *retries > 0).unwrap_or(RETRIES)
 }
 
-/// When the first of the checks began that make a container unhealthy, since 1970. The engine lists only the last five.
-pub(super) fn failing_since(found: &ContainerInspectResponse) -> Duration {
+/// The times of as many checks as make a container unhealthy, since 1970, the newest first. The engine lists only the last five.
+pub(super) fn last_checks(
+    found: &ContainerInspectResponse,
+) -> impl Iterator<Item = Range<Duration>> {
     let log = found
         .state
         .iter()
@@ -143,9 +146,7 @@ pub(super) fn failing_since(found: &ContainerInspectResponse) -> Duration {
     let last = log
         .rev()
         .take(retries(found).try_into().unwrap_or(usize::MAX));
-    last.map(|check| when(check.start.as_deref()))
-        .min()
-        .unwrap_or_default()
+    last.map(|check| when(check.start.as_deref())..when(check.end.as_deref()))
 }
 
 /// The address at which this machine reaches the container. It is 127.0.0.1 if the container shares the machine's

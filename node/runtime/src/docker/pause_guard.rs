@@ -18,11 +18,6 @@ use super::quiet_tasks::resume;
 
 /// The time for pausing and resuming, beside the work in the pause.
 const MARGIN: Duration = Duration::from_secs(30);
-/// The time before each attempt. A request that the agent has sent just before its end is done by then.
-const PACE: Duration = Duration::from_secs(1);
-/// After these, the container is thawed, and the agent's next run corrects what the engine lists.
-const ATTEMPTS: usize = 5;
-
 /// A process that resumes containers when the agent has ended, or their pause takes too long. Dropping this kills it.
 pub struct PauseGuard {
     _process: Child,
@@ -78,17 +73,10 @@ impl PauseGuard {
         // The agent never writes, so this returns when it has ended.
         thread::spawn(move || closed.send(io::stdin().read(&mut [0]).is_ok()));
         let _ = end.recv_timeout(limit);
-        let written_at = |note: &Path| note.metadata().and_then(|found| found.modified()).ok();
         thread::scope(|scope| {
             for note in arguments.map(PathBuf::from) {
-                let own = written_at(&note);
-                scope.spawn(move || {
-                    (0..ATTEMPTS).any(|_| {
-                        thread::sleep(PACE);
-                        // A later note belongs to a pause of the agent's next run.
-                        own.is_none() || written_at(&note) != own || resume(socket, &note).is_ok()
-                    })
-                });
+                // If this fails, the agent's next run tries again.
+                scope.spawn(move || resume(socket, &note).is_ok());
             }
         });
         Some(ExitCode::SUCCESS)

@@ -1,4 +1,7 @@
-//! Requests to the engine that make the files of a task consistent for a snapshot: a command in the task, or a pause.
+//! Makes the files of a task consistent for a snapshot: by a command in the task, or by a pause.
+//!
+//! A pause uses the freezer of the container's control group. After `docker pause`, the engine would call the container
+//! unhealthy until its next check, and proxies such as Traefik would drop it.
 
 use std::{
     collections::BTreeSet,
@@ -18,7 +21,7 @@ use futures_util::StreamExt;
 use super::{EngineClient, EngineRefusal, local_volumes::refusal};
 use crate::freezer::Freezer;
 
-/// Time limit for the engine to pause a container, or to resume it.
+/// Time limit for an answer of the engine, and for a container to stand still.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
 /// The maximum size of an answer of the engine.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
@@ -29,6 +32,8 @@ const OUTPUT_BYTES_MAX: usize = 300;
 pub struct Paused {
     socket: PathBuf,
     note: PathBuf,
+    /// `None`: its engine has paused it, because the agent can't use its control group.
+    freezer: Option<Freezer>,
 }
 
 fn container_of(note: &Path) -> String {
@@ -55,20 +60,12 @@ fn ask(socket: &Path, request: &str) -> io::Result<String> {
     })
 }
 
-/// Sends `pause` or `unpause` for the container that a note names. Returns whether the container has changed its state.
-/// It has not if it has ended, or is in that state already.
-fn send(socket: &Path, note: &Path, action: &str) -> io::Result<bool> {
-    let answer = ask(
-        socket,
-        &format!("POST /containers/{}/{action}", container_of(note)),
-    )?;
-    let is_needless = ["not paused", "not running", "already paused"]
-        .iter()
-        .any(|words| answer.contains(words));
+/// Sends `pause` or `unpause`. Returns false if the container has ended, or is in that state already.
+fn send(socket: &Path, container: &str, action: &str) -> io::Result<bool> {
+    let answer = ask(socket, &format!("POST /containers/{container}/{action}"))?;
     match answer.split(' ').nth(1) {
         Some("204") => Ok(true),
         Some("404" | "409") => Ok(false),
-        _ if is_needless => Ok(false),
         _ => Err(io::Error::other(
             answer.lines().last().unwrap_or("no answer").to_owned(),
         )),
@@ -98,47 +95,19 @@ fn is_paused(container: &ContainerSummary) -> bool {
     container.state == Some(ContainerSummaryStateEnum::PAUSED)
 }
 
-/// The freezer of the container that a note names, if the engine lists the container as paused.
-fn freezer_if_paused(socket: &Path, note: &Path) -> io::Result<Option<Freezer>> {
-    let all = list(socket)?;
-    let found = find(&all, &container_of(note)).filter(|one| is_paused(one));
-    Ok(found.and_then(|one| one.id.as_deref()).map(Freezer::of))
-}
-
-/// Resumes a container, and removes its note. After an error, this must be called again.
-///
-/// Docker has a deadlock if a container is paused while `docker exec` or a health check starts in it: `unpause` waits for
-/// the frozen command. If `unpause` fails or times out, this function thaws the container itself. Docker still lists the container
-/// as paused, and refuses to resume it unless it is frozen. So the next call freezes it again for a moment.
+/// Resumes the container that a note names, and removes the note. After an error, this must be called again.
 pub(super) fn resume(socket: &Path, note: &Path) -> io::Result<()> {
-    match send(socket, note, "unpause") {
-        Ok(true) => {}
-        Ok(false) => {
-            if let Some(freezer) = freezer_if_paused(socket, note)? {
-                freezer.freeze()?;
-                if !matches!(send(socket, note, "unpause"), Ok(true)) {
-                    freezer.thaw()?;
-                    return Err(io::Error::other(
-                        "the container runs, but its engine lists it as paused",
-                    ));
-                }
-            }
-        }
-        Err(error) => {
-            // The notes of earlier versions are empty.
-            let freezer = match fs::read_to_string(note)? {
-                id if id.is_empty() => freezer_if_paused(socket, note)?,
-                id => Some(Freezer::of(&id)),
-            };
-            return Err(match freezer.map(|freezer| freezer.thaw()) {
-                Some(Ok(())) => {
-                    io::Error::other(format!("{error}, so Shoal has thawed the container itself"))
-                }
-                _ => error,
-            });
-        }
+    let (listed, noted) = (list(socket), fs::read_to_string(note)?);
+    let found = listed.iter().find_map(|all| find(all, &container_of(note)));
+    // A full disk may have had room only for the name.
+    let id = found.and_then(|one| one.id.as_deref()).unwrap_or(&noted);
+    if found.is_some_and(is_paused) {
+        send(socket, id, "unpause")?;
+    } else if !id.is_empty() {
+        // This fails if the container has ended.
+        let _ = Freezer::of(id).thaw();
     }
-    fs::remove_file(note)
+    listed.and_then(|_| fs::remove_file(note))
 }
 
 impl Paused {
@@ -149,105 +118,92 @@ impl Paused {
         notes: &Path,
         containers: &BTreeSet<String>,
     ) -> io::Result<Vec<Self>> {
+        if containers.is_empty() {
+            return Ok(Vec::new());
+        }
         // The end of an earlier pause would resume a container in the middle of this one.
         let began = Instant::now();
         while let Some(container) = containers.iter().find(|one| notes.join(one).exists()) {
             if began.elapsed() > ANSWER_TIME_MAX {
                 return Err(io::Error::other(format!(
-                    "the engine has not resumed container {container} after the previous snapshot"
+                    "container {container} is still paused for the previous snapshot"
                 )));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        let listed = if containers.is_empty() {
-            Vec::new()
-        } else {
-            list(socket)?
-        };
-        std::thread::scope(|scope| {
-            let pausing = Vec::from_iter(
-                containers
-                    .iter()
-                    .filter_map(|one| {
-                        Some((
-                            one,
-                            find(&listed, one)
-                                .filter(|found| !is_paused(found))?
-                                .id
-                                .as_ref()?,
-                        ))
-                    })
-                    .map(|(one, id)| scope.spawn(|| Self::new(socket, notes, one, id))),
-            );
-            let results = pausing.into_iter().map(|thread| {
-                thread
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            });
-            results.filter_map(Result::transpose).collect()
-        })
-    }
-
-    /// Resumes containers at the same time. This blocks.
-    pub fn end_all(paused: Vec<Self>) {
-        std::thread::scope(|scope| {
-            for one in paused {
-                scope.spawn(|| drop(one));
-            }
-        });
-    }
-
-    fn new(socket: &Path, notes: &Path, container: &str, id: &str) -> io::Result<Option<Self>> {
-        let (socket, note) = (socket.to_owned(), notes.join(container));
+        let (listed, mut running) = (list(socket)?, Vec::new());
         fs::create_dir_all(notes)?;
-        // A full disk may have room only for the name.
-        let _ = fs::File::create(&note)?.write_all(id.as_bytes());
-        match send(&socket, &note, "pause") {
-            Ok(false) => {
-                fs::remove_file(note)?;
-                match Freezer::of(id).is_frozen() {
-                    // Its fence may thaw it at any moment.
-                    true => Err(io::Error::other(
-                        "it is frozen, because its lease has ended",
-                    )),
-                    false => Ok(None),
-                }
-            }
-            sent => {
-                // After an error, the container may be paused all the same.
-                let paused = Self { socket, note };
-                sent.map(|_| Some(paused))
-            }
+        for container in containers {
+            let note = notes.join(container);
+            let found = find(&listed, container).filter(|one| !is_paused(one));
+            let id = found.and_then(|one| one.id.as_deref());
+            running.extend(id.map(|id| (note, id, Freezer::of(id))));
         }
+        let pausing = running.into_iter();
+        let paused = pausing.map(|(note, id, freezer)| Self::new(socket, note, id, freezer));
+        let paused: Vec<Self> = paused
+            .filter_map(Result::transpose)
+            .collect::<Result<_, _>>()?;
+        let mut freezers = paused.iter().filter_map(|one| one.freezer.as_ref());
+        freezers.try_for_each(|freezer| freezer.await_standstill(ANSWER_TIME_MAX))?;
+        Ok(paused)
+    }
+
+    /// Resumes containers. This blocks.
+    pub fn end_all(paused: Vec<Self>) {
+        drop(paused);
+    }
+
+    fn new(socket: &Path, note: PathBuf, id: &str, freezer: Freezer) -> io::Result<Option<Self>> {
+        if freezer.is_frozen() {
+            // Its fence may thaw it at any moment.
+            return Err(io::Error::other(
+                "it is frozen, because its lease has ended",
+            ));
+        }
+        let _ = fs::File::create(&note)?.write_all(id.as_bytes());
+        let paused = Self {
+            socket: socket.to_owned(),
+            note,
+            freezer: freezer.freeze().is_ok().then_some(freezer),
+        };
+        Ok((paused.freezer.is_some() || send(socket, id, "pause")?).then_some(paused))
+    }
+
+    /// Whether nothing else has ended the pause, such as a restart of the container.
+    #[must_use]
+    pub fn holds(&self) -> bool {
+        self.freezer.as_ref().is_none_or(Freezer::is_frozen)
     }
 
     /// Resumes the containers that an earlier run of the agent has paused. This blocks.
     pub fn resume_all(socket: &Path, notes: &Path) {
         for note in fs::read_dir(notes).into_iter().flatten().flatten() {
-            let (socket, note) = (socket.to_owned(), note.path());
-            drop(Self { socket, note });
+            drop(Self {
+                socket: socket.to_owned(),
+                note: note.path(),
+                freezer: None,
+            });
         }
     }
 }
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        if !self.note.exists() {
-            return;
-        }
-        let Err(error) = resume(&self.socket, &self.note) else {
-            return;
-        };
-        tracing::error!(container = %container_of(&self.note), %error, "the engine has not resumed a container after a snapshot: trying again every few seconds");
-        let (socket, note) = (self.socket.clone(), self.note.clone());
-        std::thread::spawn(move || {
-            loop {
-                std::thread::sleep(Duration::from_secs(3));
-                if !note.exists() || resume(&socket, &note).is_ok() {
-                    break;
+        if let Some(freezer) = &self.freezer {
+            // These fail if the container has ended, or if the guard has resumed it.
+            let _ = (freezer.thaw(), fs::remove_file(&self.note));
+        } else if self.note.exists()
+            && let Err(error) = resume(&self.socket, &self.note)
+        {
+            tracing::error!(container = %container_of(&self.note), %error, "the engine has not resumed a container after a snapshot: trying again every few seconds");
+            let (socket, note) = (self.socket.clone(), self.note.clone());
+            std::thread::spawn(move || {
+                while note.exists() && resume(&socket, &note).is_err() {
+                    std::thread::sleep(Duration::from_secs(3));
                 }
-            }
-        });
+            });
+        }
     }
 }
 

@@ -224,7 +224,8 @@ impl<'a> ReservedVolumes<'a> {
         self.meet(Stage::Paused).await?;
         let done = work.await;
         let (paused, guard) = pause;
-        let is_overdue = guard.as_ref().is_some_and(PauseGuard::is_overdue);
+        let is_overdue =
+            guard.as_ref().is_some_and(PauseGuard::is_overdue) || !paused.iter().all(Paused::holds);
         let _ = tokio::task::spawn_blocking(move || Paused::end_all(paused)).await;
         if !writers.is_empty() {
             *locked(&self.paused_for) += began.elapsed();

@@ -6,6 +6,10 @@ use super::App;
 
 const STATE: &str =
     "a=$(wc -c <data/log); sleep 2; [ $a = $(wc -c <data/log) ] && echo still || echo writes";
+/// With version 1 or 2 of control groups.
+const UNTIL_FROZEN: &str = r#"group=*/$(docker inspect -f '{{.Id}}' nap-db-1)
+file=$(ls /sys/fs/cgroup/freezer/$group/freezer.state || ls /sys/fs/cgroup/$group/cgroup.freeze)
+timeout 20 sh -c "until read state <$file && [ \$state = FROZEN -o \$state = 1 ]; do :; done""#;
 const PROCESS: &str = "docker inspect -f '{{.State.Pid}}' nap-db-1";
 
 #[test]
@@ -19,8 +23,19 @@ fn a_pause_ends_without_the_agent_and_only_the_fence_ends_a_freeze() {
         }
     };
     app.sh("c up -d --copies 2 --copy-every 10s --restore-after never");
-    app.soon(&format!("timeout 20 sh -c 'until docker ps | grep -q Paused; do :; done'; kill -9 $(cat {:?}); echo killed", lab.agent_folder(1).with_file_name("agent.pid")), "killed");
+    app.soon(
+        &format!(
+            "agent=$(cat {:?}); {UNTIL_FROZEN}; kill -9 $agent; echo killed",
+            lab.agent_folder(1).with_file_name("agent.pid")
+        ),
+        "killed",
+    );
     app.soon(STATE, "writes");
+    // The engine would call a container unhealthy after its own pause.
+    assert_eq!(
+        app.sh("docker events --since 1h --until 0s -f event=pause"),
+        ""
+    );
     all("agent", &["1"]);
 
     lab.wait_for_voters();

@@ -235,15 +235,11 @@ fn quiet_files_need_no_pause_and_no_change_among_many_is_missed() {
         "many",
         "services: {db: {IDLE, volumes: ['./data:/data']}}",
     );
+    let mut pauses = shoal_tests::Pauses::watch(&[app.lab.pause_notes(1)], "many-");
     app.sh("mkdir -p data/d; echo 0 >data/mapped; (cd data/d; seq 20000 | xargs touch); sleep 3; c up -d --copies 2 --copy-every 10s --restore-after never");
     let is_current = "shoal volume ls | grep -c '^many_.*up to date.*up to date'";
     app.soon(is_current, "1");
-    assert_eq!(
-        app.sh(
-            "docker events --since 1h --until 0s -f event=pause -f container=$(c ps -q) | wc -l"
-        ),
-        "0"
-    );
+    assert_eq!(pauses.order(), "");
     app.sh(&format!(r#"rm data/d/1; mv data/d/2 data/two; ln -s "$(printf 'caf\351')" data/link; python3 -c "{MAPPED}""#));
     let newest = "id=$(shoal snapshot ls -q many_db | tail -n 1)";
     app.soon_on(
@@ -251,6 +247,7 @@ fn quiet_files_need_no_pause_and_no_change_among_many_is_missed() {
         "cat /var/lib/docker/shoal-standbys/*/many_*/files/*/mapped",
         "9",
     );
+    assert_ne!(pauses.order(), "", "changing files need a pause");
     app.soon(is_current, "1");
     app.sh(&format!(
         "cp -a data before; {newest}; shoal snapshot restore $id"

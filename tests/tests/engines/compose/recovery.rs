@@ -1,6 +1,6 @@
 //! The parts of a recovery that need real disks and engines. The simulator tests its decisions.
 
-use shoal_tests::Lab;
+use shoal_tests::{Lab, Pauses};
 
 use super::App;
 use crate::Turn;
@@ -89,6 +89,7 @@ fn a_backup_pauses_an_app_on_two_machines_at_once_and_does_not_protect_its_own_d
 volumes: {a: , b: }",
     );
     app.sh("c up --wait; c exec b sh -c 'echo far >/data/f'");
+    let mut pauses = Pauses::watch(&[1, 2].map(|one| app.lab.pause_notes(one)), "wide-");
     let said = app.on(1, "export RESTIC_PASSWORD=p RESTIC_REPOSITORY=repo; shoal backup create >id; shoal backup get b:/data/f");
     assert!(
         said.ok() == "far" && said.err.contains("same disk as wide_a,"),
@@ -98,14 +99,8 @@ volumes: {a: , b: }",
         "shoal volume ls 2>&1 | grep 'Not protected' | grep -o 'wide_.'",
         "wide_a",
     );
-    let events = "docker events --since 1h --until 0s -f event=pause -f event=unpause -f container=$(docker ps -qf name=wide-) --format '{{.TimeNano}} {{.Action}}' | tail -n 2";
-    let both = [1, 2]
-        .map(|machine| app.on(machine, events).ok().to_owned())
-        .join("\n");
-    assert_eq!(
-        app.sh(&format!("echo '{both}' | sort | cut -d ' ' -f 2 | xargs")),
-        "pause pause unpause unpause"
-    );
+    let order = pauses.order();
+    assert!(order.ends_with("begin begin end end"), "{order}");
     app.sh("c down -v");
 }
 
