@@ -5,14 +5,15 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{collections::HashMap, io, path::PathBuf, time::Duration};
 
 use bollard::{
     Docker,
     errors::Error,
     models::ImageInspect,
     query_parameters::{
-        ImportImageOptionsBuilder, ListImagesOptions, RemoveImageOptions, TagImageOptionsBuilder,
+        EventsOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptions, RemoveImageOptions,
+        TagImageOptionsBuilder,
     },
 };
 use bytes::Bytes;
@@ -27,6 +28,9 @@ use super::{
 
 /// An engine copies a whole image before it begins to answer a request to save or load it.
 const COPY_TIME_MAX: Duration = Duration::from_secs(3_600);
+
+/// The label in which an image names its version.
+pub(super) const VERSION_LABEL: &str = "org.opencontainers.image.version";
 
 /// The parts of `REPOSITORY[:TAG][@DIGEST]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +190,23 @@ impl EngineImages {
                 .map_or(0, |time| time.as_second()),
             architecture: found.architecture.unwrap_or_default(),
         }))
+    }
+
+    /// The version that an image of this engine names in its labels.
+    pub async fn version_of(&self, image: &LocalImage) -> Option<String> {
+        let found = inspect(&self.docker, &image.name).await.ok()??;
+        found.config?.labels?.remove(VERSION_LABEL)
+    }
+
+    /// The engine's events about images from now on: each action, with a name or the id of its image.
+    pub fn events(&self) -> impl Stream<Item = io::Result<(String, String)>> + use<> {
+        let kinds = HashMap::from([("type", vec!["image"])]);
+        let options = EventsOptionsBuilder::default().filters(&kinds).build();
+        let events = self.docker.events(Some(options));
+        events.map_err(|error| refusal(&error)).map_ok(|event| {
+            let image = event.actor.and_then(|actor| actor.id);
+            (event.action.unwrap_or_default(), image.unwrap_or_default())
+        })
     }
 
     /// The image with which these layers have most of their lowest ones in common, and the number of those.

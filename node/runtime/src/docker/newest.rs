@@ -1,4 +1,8 @@
 //! Asks a registry which version a tag stands for. The request is a `HEAD`, which Docker Hub does not count as a pull. The engine would send a `GET`.
+//!
+//! Only what a new version contains and is called needs a `GET`. Credentials never follow a redirect to another host.
+
+use std::collections::BTreeSet;
 
 use axum::{
     body::{Body, to_bytes},
@@ -7,12 +11,16 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bollard::auth::DockerCredentials;
 use serde_json::Value;
-use shoal_host::http_client;
+use shoal_host::{
+    architecture::{family, word_of},
+    http_client,
+};
 use shoal_scheduler::task::ServiceId;
 
-use super::{EngineClient, ImageName};
+use super::{EngineClient, ImageName, local_images::VERSION_LABEL};
 
 const HUB: &str = "docker.io";
+const REDIRECTS_MAX: usize = 10;
 /// Lists come first, because an engine records the digest of the list.
 const MANIFESTS: &str = "application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.oci.image.index.v1+json, \
     application/vnd.docker.distribution.manifest.v2+json, application/vnd.oci.image.manifest.v1+json";
@@ -57,26 +65,114 @@ impl EngineClient {
         service: ServiceId,
         image: &str,
     ) -> Result<String, RegistryError> {
-        let credentials = async { self.0.as_ref()?.credentials.find(service).await }.await;
-        let (login, host) = (
-            credentials.as_ref().and_then(|one| one.docker()),
-            registry_of(image).0,
-        );
-        let mut answer = ask("https", image, login.as_ref()).await;
-        if matches!(answer, Err(RegistryError::Unreachable(_))) && self.is_insecure(host).await {
-            answer = ask("http", image, login.as_ref()).await;
+        let name = ImageName::of(image);
+        self.digest_of(service, &name.tagged(), name.tag).await
+    }
+
+    /// Whether the registry of a service's image has the version that the image's digest names.
+    pub async fn is_in_registry(
+        &self,
+        service: ServiceId,
+        image: &str,
+    ) -> Result<bool, RegistryError> {
+        let digest = ImageName::of(image).digest.unwrap_or_default();
+        match self.digest_of(service, image, digest).await {
+            Ok(_) => Ok(true),
+            Err(RegistryError::Unknown(_) | RegistryError::Denied(_)) => Ok(false),
+            Err(error) => Err(error),
         }
-        // Only the engine has the certificates and the proxy that were set up for it.
-        if matches!(answer, Err(RegistryError::Unreachable(_)))
-            && host != HUB
-            && let Ok(found) = self
-                .distribution(&ImageName::of(image).tagged(), credentials)
-                .await
-            && let Some(digest) = found["Descriptor"]["digest"].as_str()
+    }
+
+    /// The digests of the manifests that an image with a digest has for these processors. `None`: the registry does not tell.
+    pub async fn manifests_for(
+        &self,
+        service: ServiceId,
+        image: &str,
+        architectures: &BTreeSet<String>,
+    ) -> Option<BTreeSet<String>> {
+        let digest = ImageName::of(image).digest?;
+        let path = format!("manifests/{digest}");
+        let head = self
+            .request(service, image, Method::HEAD, &path)
+            .await
+            .ok()?;
+        if text(&head, header::CONTENT_TYPE.as_str()).contains(".manifest.v") {
+            return Some([digest.to_owned()].into());
+        }
+        let index = self.document(service, image, &path).await?;
+        Some(parts_of(&index, architectures)).filter(|parts| !parts.is_empty())
+    }
+
+    /// The version in the labels of one of the [manifests](Self::manifests_for) of an image.
+    pub async fn version_in_registry(
+        &self,
+        service: ServiceId,
+        image: &str,
+        manifest: &str,
+    ) -> Option<String> {
+        let manifest = self
+            .document(service, image, &format!("manifests/{manifest}"))
+            .await?;
+        let config = manifest["config"]["digest"]
+            .as_str()
+            .filter(|one| is_digest(one))?;
+        let config = self
+            .document(service, image, &format!("blobs/{config}"))
+            .await?;
+        Some(
+            config["config"]["Labels"][VERSION_LABEL]
+                .as_str()?
+                .to_owned(),
+        )
+    }
+
+    /// `reference`: the tag or the digest of `image`.
+    async fn digest_of(
+        &self,
+        service: ServiceId,
+        image: &str,
+        reference: &str,
+    ) -> Result<String, RegistryError> {
+        let path = format!("manifests/{reference}");
+        let answer = self.request(service, image, Method::HEAD, &path).await;
+        let answer = answer.and_then(|answer| digest_in(&answer));
+        // Only the engine has the certificates and the proxy that were set up for it. It also works out a missing digest.
+        if matches!(
+            answer,
+            Err(RegistryError::Unreachable(_) | RegistryError::Other(_))
+        ) && registry_of(image).0 != HUB
         {
-            return Ok(digest.to_owned());
+            let credentials = async { self.0.as_ref()?.credentials.find(service).await }.await;
+            if let Ok(found) = self.distribution(image, credentials).await
+                && let Some(digest) = found["Descriptor"]["digest"].as_str()
+            {
+                return Ok(digest.to_owned());
+            }
         }
         answer
+    }
+
+    async fn document(&self, service: ServiceId, image: &str, path: &str) -> Option<Value> {
+        let answer = self.request(service, image, Method::GET, path).await;
+        Some(json_in(answer.ok()?).await)
+    }
+
+    /// `path`: below the image's repository.
+    async fn request(
+        &self,
+        service: ServiceId,
+        image: &str,
+        method: Method,
+        path: &str,
+    ) -> Result<Response<Body>, RegistryError> {
+        let credentials = async { self.0.as_ref()?.credentials.find(service).await }.await;
+        let login = credentials.as_ref().and_then(|one| one.docker());
+        match ask("https", image, (&method, path), login.as_ref()).await {
+            Err(RegistryError::Unreachable(_)) if self.is_insecure(registry_of(image).0).await => {
+                ask("http", image, (&method, path), login.as_ref()).await
+            }
+            answer => answer,
+        }
     }
 
     /// Whether the engine's owner allows plain HTTP for a registry.
@@ -88,44 +184,128 @@ impl EngineClient {
     }
 }
 
+/// An index also lists attestations, whose platform is `unknown`.
+fn parts_of(index: &Value, architectures: &BTreeSet<String>) -> BTreeSet<String> {
+    let parts = index["manifests"].as_array().into_iter().flatten();
+    let used = parts.filter(|part| {
+        let (os, own) = (
+            part["platform"]["os"].as_str(),
+            part["platform"]["architecture"].as_str(),
+        );
+        os.is_none_or(|os| os == "linux")
+            && own.is_none_or(|own| {
+                architectures
+                    .iter()
+                    .any(|one| family(word_of(one)) == word_of(own))
+            })
+    });
+    let digests = used.filter_map(|part| part["digest"].as_str());
+    digests
+        .filter(|one| is_digest(one))
+        .map(str::to_owned)
+        .collect()
+}
+
 async fn ask(
     scheme: &str,
     image: &str,
+    (method, path): (&Method, &str),
     login: Option<&DockerCredentials>,
-) -> Result<String, RegistryError> {
-    let ((host, path), name) = (registry_of(image), ImageName::of(image));
+) -> Result<Response<Body>, RegistryError> {
+    let ((host, repository), name) = (registry_of(image), ImageName::of(image));
     let host = if host == HUB {
         "registry-1.docker.io"
     } else {
         host
     };
-    let url = format!("{scheme}://{host}/v2/{path}/manifests/{}", name.tag);
-    let mut answer = send(Method::HEAD, &url, None).await?;
-    if answer.status() == StatusCode::UNAUTHORIZED {
-        let challenge = text(&answer, header::WWW_AUTHENTICATE.as_str()).to_owned();
+    let first = format!("{scheme}://{host}/v2/{repository}/{path}");
+    let (mut url, mut answer) = follow(method, first.clone(), None).await?;
+    // The registry may want a token before it redirects, and so may the host to which it redirects.
+    for _ in 0..2 {
+        if answer.status() != StatusCode::UNAUTHORIZED {
+            break;
+        }
+        let login = login.filter(|_| origin_of(&url) == origin_of(&first));
+        let challenge = text(&answer, header::WWW_AUTHENTICATE.as_str());
         let mut proof = login.and_then(basic);
-        if let Some(realm) = token_url(&challenge, scheme, &path) {
-            let mut granted = send(Method::GET, &realm, proof.take()).await?;
+        // The repository may have another name there.
+        let asked = url
+            .split_once("/v2/")
+            .and_then(|(_, rest)| rest.strip_suffix(path)?.strip_suffix('/'));
+        if let Some(realm) = token_url(challenge, scheme, asked.unwrap_or(&repository)) {
+            let mut granted = follow(&Method::GET, realm.clone(), proof.take()).await?.1;
             // An expired password does not hinder a public image.
             if granted.status() == StatusCode::UNAUTHORIZED && login.is_some() {
-                granted = send(Method::GET, &realm, None).await?;
+                granted = follow(&Method::GET, realm, None).await?.1;
             }
             check(&granted, &name)?;
-            let bytes = to_bytes(granted.into_body(), usize::MAX).await;
-            let json: Value =
-                serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default();
+            let json = json_in(granted).await;
             let token = json["token"].as_str().or(json["access_token"].as_str());
             proof = token.map(|token| format!("Bearer {token}"));
         }
-        answer = send(Method::HEAD, &url, proof).await?;
+        let before = url.clone();
+        (url, answer) = follow(method, url, proof).await?;
+        if url == before {
+            break;
+        }
     }
-    check(&answer, &name)?;
-    let digest = text(&answer, "docker-content-digest");
-    let digits = digest.strip_prefix("sha256:").unwrap_or_default();
-    match digits.len() == 64 && digits.bytes().all(|one| one.is_ascii_hexdigit()) {
-        true => Ok(digest.to_owned()),
-        false => Err(RegistryError::Other(answer.status())),
+    check(&answer, &name).map(|()| answer)
+}
+
+/// Sends a request, and follows its redirects. Returns the last address with its answer.
+async fn follow(
+    method: &Method,
+    mut url: String,
+    mut proof: Option<String>,
+) -> Result<(String, Response<Body>), RegistryError> {
+    let mut answer = send(method.clone(), &url, proof.clone()).await?;
+    for _ in 0..REDIRECTS_MAX {
+        let next = redirected(&url, text(&answer, header::LOCATION.as_str()));
+        let Some(next) = next.filter(|_| answer.status().is_redirection()) else {
+            break;
+        };
+        proof.take_if(|_| origin_of(&next) != origin_of(&url));
+        url = next;
+        answer = send(method.clone(), &url, proof.clone()).await?;
     }
+    Ok((url, answer))
+}
+
+/// The scheme, the host and the port of an address.
+fn origin_of(url: &str) -> Option<String> {
+    let uri: Uri = url.parse().ok()?;
+    Some(format!("{}://{}", uri.scheme_str()?, uri.authority()?))
+}
+
+/// Where a redirect leads. `None`: nowhere, or from HTTPS to plain HTTP.
+fn redirected(from: &str, location: &str) -> Option<String> {
+    let (scheme, _) = from.split_once("://")?;
+    let next = match location {
+        _ if location.starts_with("//") => format!("{scheme}:{location}"),
+        _ if location.starts_with('/') => origin_of(from)? + location,
+        _ => location.to_owned(),
+    };
+    let uri: Uri = next.parse().ok()?;
+    [Some("https"), Some(scheme)]
+        .contains(&uri.scheme_str())
+        .then_some(next)
+}
+
+fn is_digest(text: &str) -> bool {
+    let digits = text.strip_prefix("sha256:").unwrap_or_default();
+    digits.len() == 64 && digits.bytes().all(|one| one.is_ascii_hexdigit())
+}
+
+fn digest_in(answer: &Response<Body>) -> Result<String, RegistryError> {
+    match text(answer, "docker-content-digest") {
+        digest if is_digest(digest) => Ok(digest.to_owned()),
+        _ => Err(RegistryError::Other(answer.status())),
+    }
+}
+
+async fn json_in(answer: Response<Body>) -> Value {
+    let bytes = to_bytes(answer.into_body(), usize::MAX).await;
+    serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()
 }
 
 async fn send(
@@ -202,6 +382,81 @@ mod tests {
 
     use super::*;
 
+    async fn digest_at(
+        image: &str,
+        login: Option<&DockerCredentials>,
+    ) -> Result<String, RegistryError> {
+        let path = format!("manifests/{}", ImageName::of(image).tag);
+        digest_in(&ask("http", image, (&Method::HEAD, &path), login).await?)
+    }
+
+    #[tokio::test]
+    async fn a_redirect_is_followed_without_the_credentials() {
+        let [first, second] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0"));
+        let (first, second) = (first.await.unwrap(), second.await.unwrap());
+        let (host, other) = (first.local_addr().unwrap(), second.local_addr().unwrap());
+        let redirect =
+            |to: String| (StatusCode::TEMPORARY_REDIRECT, [("location", to)]).into_response();
+        let challenge = |words: String| {
+            (StatusCode::UNAUTHORIZED, [("www-authenticate", words)]).into_response()
+        };
+        let guarded = async move |headers: HeaderMap| match headers.get("authorization") {
+            Some(_) => redirect(format!("http://{other}/v2/mirror/app/manifests/1")),
+            None => challenge("Basic".to_owned()),
+        };
+        let routes = Router::new()
+            .route("/v2/app/manifests/1", head(guarded))
+            .route(
+                "/v2/app/manifests/loop",
+                head(async move || redirect("/v2/app/manifests/loop".to_owned())),
+            );
+        tokio::spawn(axum::serve(first, routes).into_future());
+        let manifest = async move |headers: HeaderMap| match headers.get("authorization") {
+            Some(proof) if proof == "Bearer t" => {
+                [("docker-content-digest", format!("sha256:{:064}", 7))].into_response()
+            }
+            Some(_) => StatusCode::IM_A_TEAPOT.into_response(),
+            None => challenge(format!("Bearer realm=\"http://{other}/token\"")),
+        };
+        let token = async |uri: Uri, headers: HeaderMap| match headers.contains_key("authorization")
+            || !uri.to_string().contains(":mirror/app:")
+        {
+            true => StatusCode::IM_A_TEAPOT.into_response(),
+            false => r#"{"token": "t"}"#.into_response(),
+        };
+        let routes = Router::new()
+            .route("/token", get(token))
+            .route("/v2/mirror/app/manifests/1", head(manifest));
+        tokio::spawn(axum::serve(second, routes).into_future());
+        let login = DockerCredentials {
+            auth: Some("secret".to_owned()),
+            ..Default::default()
+        };
+        let of = async |tag: &str| digest_at(&format!("{host}/app:{tag}"), Some(&login)).await;
+        assert_eq!(of("1").await.unwrap(), format!("sha256:{:064}", 7));
+        assert!(matches!(of("loop").await, Err(RegistryError::Other(_))));
+        assert_eq!(
+            redirected("https://a.example/v2/", "http://a.example/v2/"),
+            None
+        );
+    }
+
+    #[test]
+    fn only_the_parts_of_an_index_for_the_apps_processors_count() {
+        let digest = |number: u8| format!("sha256:{number:064}");
+        let part = |number, os: &str, architecture: &str| serde_json::json!({"digest": digest(number), "platform": {"os": os, "architecture": architecture}});
+        let index = serde_json::json!({"manifests": [
+            part(1, "linux", "amd64"), part(2, "linux", "arm"), part(3, "unknown", "unknown"), part(4, "windows", "amd64"),
+        ]});
+        let of = |architecture: &str| {
+            Vec::from_iter(parts_of(&index, &[architecture.to_owned()].into()))
+        };
+        assert_eq!(
+            [of("amd64"), of("arm/v7"), of("arm64")],
+            [vec![digest(1)], vec![digest(2)], vec![]]
+        );
+    }
+
     #[test]
     fn names_without_a_host_belong_to_docker_hub() {
         for (image, host, path) in [
@@ -245,7 +500,7 @@ mod tests {
                 head(async || StatusCode::TOO_MANY_REQUESTS),
             );
         tokio::spawn(axum::serve(listener, routes).into_future());
-        let of = async |tag: &str| ask("http", &format!("{host}/app:{tag}"), None).await;
+        let of = async |tag: &str| digest_at(&format!("{host}/app:{tag}"), None).await;
         assert_eq!(of("1").await.unwrap(), digest);
         assert!(matches!(of("busy").await, Err(RegistryError::Limited)));
         assert!(matches!(of("2").await, Err(RegistryError::Unknown(_))));

@@ -20,6 +20,7 @@ use super::zones;
 use super::{
     cache::Cache,
     layers::{Transfer, part_of},
+    origins::{Origin, Origins},
     pruning::Fetched,
     wire::{self, Description, Found, Refusal, Request},
 };
@@ -34,6 +35,7 @@ pub struct ImageFetcher {
     pub(super) calls: OnceLock<Calls>,
     pub(super) cache: Arc<Cache>,
     pub(super) fetched: Arc<Fetched>,
+    pub(super) origins: Arc<Origins>,
     /// Two images may have the same layer.
     layers: InUse<String, Mutex<()>>,
 }
@@ -45,6 +47,7 @@ impl ImageFetcher {
             calls: OnceLock::new(),
             cache: Cache::new(data_dir.join("layers")),
             fetched: Arc::new(Fetched::at(data_dir.join("fetched-images"))),
+            origins: Arc::new(Origins::at(data_dir.join("image-origins"))),
             layers: InUse::default(),
         }
     }
@@ -215,11 +218,17 @@ impl ImageSource for ImageFetcher {
             {
                 return reason.map_or(Ok(false), Err);
             }
+            let was_pulled = holders.iter().any(|(_, found)| found.is_of_registry(image));
             let holders: Vec<NodeId> = holders.into_iter().map(|(node, _)| node).collect();
             let fetched = self
                 .fetch_from(calls, engine, image, &holders, progress)
                 .await;
             self.cache.tidy(false);
+            if let Ok(Some(loaded)) = engine.image(image).await {
+                self.origins
+                    .note(&loaded.id, Origin::Fetched { was_pulled })
+                    .await;
+            }
             fetched.map(|()| true).map_err(|error| {
                 format!(
                     "can't fetch image {} from other nodes: {error}",

@@ -11,6 +11,7 @@ mod cache;
 mod fetching;
 mod keeping;
 mod layers;
+mod origins;
 mod pruning;
 mod resolving;
 mod serving;
@@ -19,6 +20,7 @@ mod zones;
 mod zstd;
 
 pub use fetching::ImageFetcher;
-pub use resolving::Resolved;
+pub use origins::Origin;
+pub use resolving::{Provenance, Resolved};
 pub use serving::ImageServer;
 pub(crate) use zones::may_run;

@@ -6,10 +6,10 @@ use shoal_scheduler::{
     spec::{ServiceSpec, check_image, namespace},
     view::ClusterView,
 };
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    ImageServer,
+    ImageServer, Origin,
     wire::{self, Found},
 };
 
@@ -26,6 +26,38 @@ pub struct Resolved {
     pub newer_on: Option<String>,
     /// The name of a manager whose older version was passed over.
     pub older_on: Option<String>,
+}
+
+/// What the managers know about an image.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Provenance {
+    /// How it has come to the cluster. `None`: no manager knows.
+    pub origin: Option<Origin>,
+    /// The version in its labels.
+    pub version: Option<String>,
+    /// The processor for which each of them has it.
+    pub architectures: BTreeMap<shoal_membership::NodeId, String>,
+}
+
+impl Provenance {
+    fn of(image: &str, found: Vec<(shoal_membership::NodeId, Found)>) -> Self {
+        let all = || found.iter().map(|(_, one)| one);
+        let mut local = all()
+            .filter_map(|one| one.origin)
+            .filter(|one| matches!(one, Origin::Built | Origin::Loaded));
+        Self {
+            origin: all()
+                .any(|one| one.is_of_registry(image))
+                .then_some(Origin::Pulled)
+                .or_else(|| local.next()),
+            version: all().find_map(|one| one.version.clone()),
+            architectures: found
+                .iter()
+                .map(|(node, one)| (*node, one.architecture.clone()))
+                .collect(),
+        }
+    }
 }
 
 impl ImageServer {
@@ -165,8 +197,13 @@ impl ImageServer {
     /// Whether an image has come from a registry. If no manager has it, a name without a slash may be that of a build.
     pub async fn is_pulled(&self, image: &str) -> bool {
         let found = self.find(image).await;
-        found.iter().any(|(_, one)| is_of_registry(image, one))
+        found.iter().any(|(_, one)| one.is_of_registry(image))
             || (found.is_empty() && image.contains('/'))
+    }
+
+    /// Where an image is from, and what it is.
+    pub async fn provenance(&self, image: &str) -> Provenance {
+        Provenance::of(image, self.find(image).await)
     }
 
     /// The managers that have an image which no registry has. `None`: a manager has pulled it from a registry.
@@ -182,21 +219,17 @@ impl ImageServer {
 
     /// The managers that have an image, this node included.
     async fn find(&self, image: &str) -> Vec<(shoal_membership::NodeId, Found)> {
-        let own = async { self.engine.images()?.image(image).await.ok()? };
+        let own = async {
+            let engine = self.engine.images()?;
+            let found = engine.image(image).await.ok()??;
+            Some(self.origins.describe(&engine, found).await)
+        };
         let (own, mut all) = tokio::join!(own, wire::holders(&self.calls, image));
         all.retain(|(node, _)| self.calls.is_manager(*node));
         let me = self.calls.view.borrow().this_node;
-        all.extend(own.map(|image| (me, image.into())));
+        all.extend(own.map(|found| (me, found)));
         all
     }
-}
-
-/// An engine takes an image that another node has sent for a build. But the digest of a build is its id.
-fn is_of_registry(image: &str, found: &Found) -> bool {
-    !found.is_built
-        || ImageName::of(image)
-            .digest
-            .is_some_and(|digest| digest != found.digest)
 }
 
 /// An image with its digest, as a service has or had it.
@@ -238,7 +271,28 @@ mod tests {
             is_built: true,
             ..Found::default()
         };
-        assert!(is_of_registry("db:1@sha256:d1", &found));
-        assert!(!is_of_registry("db:1@sha256:1d", &found));
+        assert!(found.is_of_registry("db:1@sha256:d1"));
+        assert!(!found.is_of_registry("db:1@sha256:1d"));
+    }
+
+    #[test]
+    fn only_a_record_makes_an_image_a_build() {
+        let origin = |all: &[Option<Origin>]| {
+            let found = all.iter().map(|origin| Found {
+                digest: "sha256:1d".to_owned(),
+                is_built: true,
+                origin: *origin,
+                ..Found::default()
+            });
+            let node = shoal_membership::NodeId::from_bytes([1; 16]);
+            Provenance::of("db:1@sha256:1d", found.map(|one| (node, one)).collect()).origin
+        };
+        let [sent, pulled] = [false, true].map(|was_pulled| Some(Origin::Fetched { was_pulled }));
+        assert_eq!(origin(&[None, sent]), None);
+        assert_eq!(origin(&[sent, Some(Origin::Built)]), Some(Origin::Built));
+        assert_eq!(
+            origin(&[Some(Origin::Loaded), pulled]),
+            Some(Origin::Pulled)
+        );
     }
 }

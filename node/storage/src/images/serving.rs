@@ -23,8 +23,9 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ImageFetcher,
     cache::Cache,
+    origins::Origins,
     pruning::{Fetched, images_of},
-    wire::{self, Found, IMAGES, PIECE_BYTES, Refusal, Request},
+    wire::{self, IMAGES, PIECE_BYTES, Refusal, Request},
 };
 use crate::{calls, calls::Calls};
 
@@ -42,6 +43,7 @@ pub struct ImageServer {
     pub(super) calls: Calls,
     pub(super) cache: Arc<Cache>,
     pub(super) fetched: Arc<Fetched>,
+    pub(super) origins: Arc<Origins>,
     pub(crate) apps: tokio::sync::watch::Sender<Arc<shoal_scheduler::app::Apps>>,
     receivers: Arc<Semaphore>,
     /// Each node gets one layer at a time.
@@ -64,6 +66,7 @@ impl ImageServer {
             calls,
             cache: fetcher.cache.clone(),
             fetched: fetcher.fetched.clone(),
+            origins: fetcher.origins.clone(),
             apps: fetcher.fetched.apps.clone(),
             receivers: Arc::new(Semaphore::new(RECEIVERS_MAX)),
             turns: Arc::default(),
@@ -75,6 +78,7 @@ impl ImageServer {
     pub async fn keep_tidy(self, keep: Duration) {
         tokio::join!(
             super::zones::fetch_ahead(&self.calls, &self.engine),
+            self.origins.follow(&self.engine),
             self.prune_regularly(keep)
         );
     }
@@ -146,7 +150,8 @@ impl ImageServer {
                 calls::send_json(send, &Ok::<_, ()>(())).await?
             }
             Request::Find { .. } => {
-                calls::send_json(send, &Ok::<_, ()>(Found::from(image))).await?
+                let found = self.origins.describe(&engine, image).await;
+                calls::send_json(send, &Ok::<_, ()>(found)).await?
             }
             Request::Describe { .. } if image.layers.is_empty() => {
                 return Err(Refusal::Failed(

@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use shoal_host::entropy;
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, StreamHeader};
-use shoal_runtime::docker::LocalImage;
+use shoal_runtime::docker::ImageName;
 use shoal_scheduler::view::{NodeStatus, harmless};
 use tokio::time::timeout;
 
+use super::Origin;
 use crate::{calls, calls::Calls};
 
 /// First byte of the header of a stream about images.
@@ -77,16 +78,25 @@ pub(super) struct Found {
     /// When it was built, in seconds since 1970.
     pub(super) created: i64,
     pub(super) architecture: String,
+    /// `None`: it is not known. Older nodes don't tell it.
+    pub(super) origin: Option<Origin>,
+    /// The version in its labels.
+    pub(super) version: Option<String>,
 }
 
-impl From<LocalImage> for Found {
-    fn from(image: LocalImage) -> Self {
-        Self {
-            is_built: image.registry_digest.is_none(),
-            digest: image.registry_digest.unwrap_or(image.id),
-            created: image.created,
-            architecture: image.architecture,
-            volumes: Some(image.volumes.into_iter().collect()),
+impl Found {
+    /// Whether it is known to be from a registry. `image`: the name for which it was found.
+    pub(super) fn is_of_registry(&self, image: &str) -> bool {
+        match self.origin {
+            Some(Origin::Fetched { was_pulled }) => was_pulled,
+            Some(origin) => origin == Origin::Pulled,
+            // An engine takes an image that another node has sent for a build. But the digest of a build is its id.
+            None => {
+                !self.is_built
+                    || ImageName::of(image)
+                        .digest
+                        .is_some_and(|digest| digest != self.digest)
+            }
         }
     }
 }
