@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use shoal_api_types::jobs::{MadeSnapshot, Purpose};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -15,7 +16,8 @@ use crate::{
     backups::volumes,
     care::Care,
     copies::taking::next_copies,
-    snapshots::{keeping, pausing::ReservedVolumes},
+    snapshots::{before_updates, keeping, pausing::ReservedVolumes},
+    standbys::history,
     wire::{self, Request, Wanted},
 };
 
@@ -191,16 +193,59 @@ pub(crate) async fn create_here(
     let name = format!("{}/{slot}", shared.current_key(&slot).await?);
     let mut subject = ReservedVolumes::reserve(shared, &part.volumes, WAIT_MAX).await?;
     subject.seat = wanted.seat;
-    let ids = vec![
-        subject
-            .capture_at_home(&name, &part.care, &[keeping::tag_of(wanted.purpose)])
-            .await?,
-    ];
-    // If this fails, old snapshots stay until the next time.
-    let _ = keeping::tidy(shared, &name, &ids, false).await;
+    let (mut care, is_stopped) = (
+        part.care,
+        part.services
+            .iter()
+            .any(|one| shared.is_stopped_for_snapshot(one)),
+    );
+    let is_unasked = wanted.purpose == Purpose::Update && part.state.is_none();
+    if is_unasked && !is_stopped {
+        subject.admit(&name, true).await?;
+        care.pause_max = care.pause_max.min(before_updates::PAUSE_MAX);
+    }
+    let tags = [keeping::tag_of(wanted.purpose)];
+    let captured = subject.capture_at_home(&name, &care, &tags).await;
+    if is_unasked {
+        subject.note_update(&name);
+    }
+    let ids = vec![captured?];
+    if !is_stopped {
+        // If this fails, old snapshots stay until the next time.
+        let _ = keeping::tidy(shared, &name, &ids, false).await;
+    }
     Ok(MadeSnapshot {
         slot,
         ids,
         is_at_home: true,
     })
+}
+
+/// Does most of the work for the snapshots of this node's data while the services still run. An error means that these
+/// snapshots would fail.
+pub(crate) async fn prepare(shared: &Shared, services: &[String]) -> Result<(), CopyFailure> {
+    let mut parts = parts(shared, None);
+    parts.retain(|part| {
+        part.home == shared.me() && part.services.iter().any(|name| services.contains(name))
+    });
+    for part in parts {
+        if let Some(copies) = next_copies(shared, &part.slot, None, None).await {
+            let made = copies
+                .iter()
+                .filter_map(|(keeper, copy)| Some((*keeper, copy.as_ref().ok()?.as_ref()?)));
+            // After a failure, the snapshot only takes longer.
+            join_all(made.map(|(keeper, copy)| history::as_snapshot(shared, keeper, copy, None)))
+                .await;
+            continue;
+        }
+        let name = format!("{}/{}", shared.current_key(&part.slot).await?, part.slot);
+        let subject = ReservedVolumes::reserve(shared, &part.volumes, WAIT_MAX).await?;
+        subject.admit(&name, false).await?;
+        let drafted = subject.draft_at_home(&name).await;
+        if part.state.is_none() {
+            subject.note_update(&name);
+        }
+        drafted?;
+    }
+    Ok(())
 }

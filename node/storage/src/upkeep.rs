@@ -53,6 +53,7 @@ pub(super) async fn run(shared: &Shared) {
             crate::standbys::upkeep::remove_unused(shared).await;
             crate::backups::staging::remove_unused(shared).await;
             crate::copies::restoring::remove_abandoned(shared).await;
+            crate::snapshots::before_updates::remove_abandoned(shared).await;
         }
     };
     let images = async {

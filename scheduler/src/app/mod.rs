@@ -26,7 +26,7 @@ pub use record::{AppRecord, Apps, FormerImage};
 pub use updates::{Attempt, Trial, Updates};
 pub use version::{DataSnapshot, Version};
 
-use crate::spec::{ServiceSpec, namespace};
+use crate::spec::{Folder, MountType, ServiceSpec, namespace};
 
 /// The [level of features](crate::view::NodeFacts::feature_level) whose nodes know operations.
 pub const LEVEL: u32 = 6;
@@ -39,4 +39,25 @@ pub const NO_CHECKS_LABEL: &str = "shoal.no-update-checks";
 pub fn name_of(spec: &ServiceSpec) -> Option<&str> {
     spec.stack()
         .filter(|stack| namespace::of(stack) == namespace::of(&spec.name) && !spec.is_one_off())
+}
+
+/// Whether the tasks of a service write to a volume or a folder.
+#[must_use]
+pub fn has_data(spec: &ServiceSpec) -> bool {
+    spec.container().mounts.iter().any(|mount| {
+        !mount.read_only
+            && (mount.kind == MountType::Volume
+                || (mount.kind == MountType::Bind && !Folder::is_of_system(&mount.source)))
+    })
+}
+
+/// Whether the snapshots of its app have some of the data of a service.
+#[must_use]
+pub fn has_kept_data(spec: &ServiceSpec) -> bool {
+    let folders = spec.extras().folders;
+    let is_fixed = |target: &str| folders.iter().any(|one| !one.moves && one.anchor == target);
+    let mut mounts = spec.container().mounts.iter();
+    !spec.is_per_zone()
+        && !spec.mode.is_global()
+        && mounts.any(|mount| mount.is_local_data() && !is_fixed(&mount.target))
 }

@@ -87,7 +87,7 @@ pub struct Operation {
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Commit {
     pub(crate) protection: Option<Protection>,
-    /// The version that it replaces. That stays only if it gets snapshots.
+    /// The version that it replaces. If that has data, it stays only if it gets snapshots.
     pub(crate) replaced: Option<Version>,
     /// The versions from this number on are dropped.
     pub(crate) returns_to: Option<u64>,

@@ -136,7 +136,9 @@ impl AppRecord {
             if let Some(protection) = commit.protection {
                 self.protection = protection;
             }
-            if let Some(version) = commit.replaced.filter(|one| !one.snapshots.is_empty()) {
+            if let Some(version) = commit.replaced.filter(|one| {
+                !one.snapshots.is_empty() || !one.services().any(|spec| super::has_data(&spec))
+            }) {
                 self.add_version(version);
             }
             self.former_images

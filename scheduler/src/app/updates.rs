@@ -15,6 +15,16 @@ pub struct Updates {
     pub skipped: BTreeSet<String>,
     /// The registries that could not be asked, each with the reason.
     pub unanswered: BTreeMap<String, String>,
+    /// The images for which no registry is asked, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unchecked: BTreeMap<String, String>,
+    /// The images in registries that differ from a known one only for other processors. Each comes with that one, and with
+    /// the processors that were compared.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub same: BTreeMap<String, (String, BTreeSet<String>)>,
+    /// The versions that present and newer images name in their labels.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, String>,
     /// The update that is under way.
     pub trial: Option<Trial>,
     /// The last one that has ended.
@@ -32,6 +42,12 @@ pub struct Trial {
     pub images: BTreeMap<String, String>,
     /// What happens now, for users. Empty: it has not begun.
     pub activity: String,
+    /// Whether the user does without a snapshot.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_snapshot: bool,
+    /// The names of the services that it has stopped in order to go back, and has to start again.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stopped: BTreeSet<String>,
 }
 
 /// An update that has ended.

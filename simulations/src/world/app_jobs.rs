@@ -6,7 +6,7 @@ use shoal_scheduler::{
     app::{AppJob, DataSnapshot, JobOutput, JobResult, Part},
     peer::{Input, Ticket},
     recovery::Step,
-    volume::{CopyFailure, SnapshotJob, SnapshotWork},
+    volume::{CopyFailure, SnapshotJob, SnapshotWork, saved_volumes},
 };
 
 use super::World;
@@ -85,6 +85,22 @@ impl World {
                 .map(|keeper| self.store_snapshot(keeper, data.clone()))
                 .collect::<Result<_, _>>()?;
             made.push(DataSnapshot::new(copied.name, ids));
+        }
+        for ((service, slot), node) in &view.homes {
+            let spec = view.services.get(service).map(|one| &one.spec);
+            let Some(spec) =
+                spec.filter(|spec| services.contains(&spec.name) && spec.copies().is_none())
+            else {
+                continue;
+            };
+            let (home, volumes) = (
+                self.reach_engine(index, &node.to_string())?,
+                saved_volumes(spec, *slot, ""),
+            );
+            let mut data = self.machines[home].contents.clone();
+            data.retain(|name, _| volumes.iter().any(|one| one.volume.name == *name));
+            let ids = vec![self.store_snapshot(home, data)?];
+            made.push(DataSnapshot::new(format!("{}.{slot}", spec.name), ids));
         }
         Ok(JobOutput::Snapshots(made))
     }

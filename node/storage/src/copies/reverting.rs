@@ -54,7 +54,8 @@ pub(crate) async fn revert(
     let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
     let Some(folders) = plain_folders(shared, volumes)
         .await
-        .filter(|_| shared.home_of(name) == Some(shared.me()))
+        // Data without copies has its snapshots at its home.
+        .filter(|_| shared.home_of(name).unwrap_or(keeper) == shared.me())
     else {
         return Ok(Reverted::NeedsWhole);
     };

@@ -71,6 +71,19 @@ pub(crate) async fn next_copies(
     purpose: Option<Purpose>,
     seat: Option<wire::Seat>,
 ) -> Option<Vec<(NodeId, SnapshotResult)>> {
+    let view = shared.view.borrow().clone();
+    let is_alone = view
+        .nodes
+        .values()
+        .all(|node| node.id == view.this_node || node.status != NodeStatus::Ready);
+    let service = slot.rsplit_once('.').unwrap_or_default().0;
+    let has_none = view
+        .services
+        .values()
+        .any(|one| one.spec.name == service && one.spec.copies().is_none());
+    if is_alone || (has_none && shared.home_of(slot).is_none()) {
+        return None;
+    }
     let (reply, mut results) = oneshot::channel();
     locked(&shared.requests).insert(
         slot.to_owned(),

@@ -4,9 +4,14 @@
 //! it first stores a draft while the tasks run. Then the tasks are paused while restic stores what has changed since.
 //! Several repositories get their snapshots at the same time, so the tasks are paused only once.
 
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    os::unix::fs::MetadataExt,
+    time::{Duration, Instant},
+};
 
 use futures_util::future::join_all;
+use shoal_api_types::repository::{Folder, Repository};
 use shoal_host::{flush, wall_time};
 use shoal_scheduler::volume::CopyFailure;
 use tokio::time::timeout;
@@ -22,6 +27,7 @@ use crate::{
     care::Care,
     files,
     files::{Fingerprint, SPARE_BYTES},
+    reservation::Reservation,
 };
 
 /// A repository that gets a snapshot.
@@ -101,20 +107,73 @@ impl ReservedVolumes<'_> {
         care: &Care,
         tags: &[String],
     ) -> Result<String, CopyFailure> {
-        let repository = self.shared.copies_on(self.shared.me(), name)?;
-        self.check_room(name).await?;
-        let _alone = keeping::reserve_writing(self.shared, name).await?;
-        Restic(self.shared, &repository).create().await?;
+        let (repository, _alone) = self.open_at_home(name).await?;
         self.capture(Restic(self.shared, &repository), care, tags)
             .await
     }
 
-    /// Checks that all files would fit into one of this machine's repositories.
+    /// Stores a draft there while the tasks run, so that the next snapshot has only the changes to read.
+    pub(crate) async fn draft_at_home(&self, name: &str) -> Result<(), CopyFailure> {
+        let (repository, _alone) = self.open_at_home(name).await?;
+        let mut targets = [Target::new(Restic(self.shared, &repository), false)];
+        let run = Run {
+            volumes: &self.volumes,
+            has_writers: true,
+            ..Run::default()
+        };
+        // This flushes what was written through memory maps.
+        self.fingerprint().await?;
+        self.store_draft(&mut targets, run).await?;
+        let [target] = targets;
+        target.stored.map(drop)
+    }
+
+    async fn open_at_home(&self, name: &str) -> Result<(Repository, Reservation<'_>), CopyFailure> {
+        let repository = self.shared.copies_on(self.shared.me(), name)?;
+        self.check_room(name).await?;
+        let alone = keeping::reserve_writing(self.shared, name).await?;
+        if !keeping::kept(self.shared, name)?.exists {
+            Restic(self.shared, &repository)
+                .run(Run::of(["init"]))
+                .await?;
+        }
+        Ok((repository, alone))
+    }
+
+    /// The size of the files that have changed since the last snapshot in one of this machine's repositories.
+    pub(crate) async fn new_bytes(&self, name: &str) -> Result<u64, CopyFailure> {
+        let repository = Folder::Copies(name.to_owned()).path(&self.shared.copies_folder())?;
+        let snapshots = fs::read_dir(repository.join("snapshots"))
+            .into_iter()
+            .flatten();
+        let since = (snapshots.filter_map(|one| one.ok()?.metadata().ok()))
+            .map(|one| (one.mtime(), one.mtime_nsec()))
+            .max();
+        let mut sum = 0_u64;
+        // The snapshot itself tells users of a missing folder.
+        for (volume, folder) in self.volumes.iter().filter(|one| one.1.exists()).cloned() {
+            let counted = files::blocking(move || {
+                files::walk(&folder, |_, file, _| {
+                    if Some((file.ctime(), file.ctime_nsec())) >= since {
+                        sum = sum.saturating_add(file.blocks().saturating_mul(512));
+                    }
+                    Ok(false)
+                })?;
+                Ok(sum)
+            });
+            sum = counted
+                .await
+                .map_err(|error| self.shared.file_failure(&volume, &error))?;
+        }
+        Ok(sum)
+    }
+
+    /// Checks that the new files would fit into one of this machine's repositories.
     pub(crate) async fn check_room(&self, name: &str) -> Result<(), CopyFailure> {
         let shared = self.shared;
         let (free, needed) = (
             keeping::kept(shared, name)?.free_bytes,
-            self.fingerprint().await?.bytes.saturating_add(SPARE_BYTES),
+            self.new_bytes(name).await?.saturating_add(SPARE_BYTES),
         );
         if free < needed {
             let (me, free, needed) = (shared.own_name(), free >> 20, needed.div_ceil(1 << 20));
@@ -179,6 +238,8 @@ impl ReservedVolumes<'_> {
         }
         let still = match &frozen {
             Some(frozen) => Some(frozen.volumes.clone()),
+            // Only a pause needs to be short.
+            None if !self.lacks_engine && self.writers().await?.is_empty() => None,
             None => self.shadowed(&before, care.pause_max).await?,
         };
         let has_writers = still.is_none();
@@ -220,17 +281,29 @@ impl ReservedVolumes<'_> {
         taking?.await.ok()?
     }
 
-    async fn store_with_pause(
+    async fn store_draft(
         &self,
         targets: &mut [Target<'_>],
-        [mut draft, run]: [Run<'_>; 2],
-        limit: Duration,
-    ) -> Result<Fingerprint, CopyFailure> {
+        mut draft: Run<'_>,
+    ) -> Result<(), CopyFailure> {
         let started = wall_time::now();
         draft.arguments.extend(["--tag", DRAFT].map(str::to_owned));
         store(targets, &draft, Duration::MAX).await;
         self.for_each_folder(move |folder| files::renew_changed(folder, started))
-            .await?;
+            .await
+    }
+
+    async fn store_with_pause(
+        &self,
+        targets: &mut [Target<'_>],
+        [draft, run]: [Run<'_>; 2],
+        limit: Duration,
+    ) -> Result<Fingerprint, CopyFailure> {
+        let started = wall_time::now();
+        // Without tasks there is no pause to shorten. But only a draft keeps to a limit of the rate.
+        if draft.arguments != run.arguments || !self.writers().await?.is_empty() {
+            self.store_draft(targets, draft).await?;
+        }
         let before = self.fingerprint().await?;
         if targets.iter().all(|target| target.stored.is_err()) {
             return Ok(before);

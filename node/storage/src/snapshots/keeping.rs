@@ -187,7 +187,7 @@ pub(crate) fn purpose_of(snapshot: &Listed) -> Option<Purpose> {
         .find(|purpose| snapshot.tags.contains(&tag_of(*purpose)))
 }
 
-fn is_draft(snapshot: &Listed) -> bool {
+pub(super) fn is_draft(snapshot: &Listed) -> bool {
     snapshot.tags.iter().any(|tag| tag == DRAFT)
 }
 

@@ -3,6 +3,7 @@
 //! A keeper has one repository for each slot, below `copies/` in its data directory. It has the history of the standby.
 //! restic on another node reaches it through the cluster's connections (`restic.rs`, `rest.rs`).
 
+pub(super) mod before_updates;
 pub(super) mod capturing;
 pub(super) mod checking;
 mod forwarding;

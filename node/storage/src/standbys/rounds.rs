@@ -75,7 +75,13 @@ impl<'a> ReservedVolumes<'a> {
         limit: Duration,
     ) -> Result<bool, CopyFailure> {
         let must_meet = self.seat.is_some() && !limit.is_zero();
-        if !must_meet && session.outcome.has_changes && self.writers().await?.is_empty() {
+        // The tasks of an update are about to start here again.
+        let service = super::slot_of(&session.name)
+            .rsplit_once('.')
+            .unwrap_or_default()
+            .0;
+        let may_settle = !must_meet && !self.shared.is_stopped_for_snapshot(service);
+        if may_settle && session.outcome.has_changes && self.writers().await?.is_empty() {
             // A former home can then tell that it has nothing newer than this round.
             sleep(SETTLE).await;
             session.pass(Pass::Whole).await?;

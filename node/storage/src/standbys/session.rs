@@ -37,7 +37,7 @@ const REPLACED_MAX: usize = 16;
 
 pub(crate) struct Session<'a> {
     shared: &'a Shared,
-    name: String,
+    pub(super) name: String,
     volumes: Vec<(String, PathBuf)>,
     /// For each link: its node, and the round that it had.
     keepers: Vec<(NodeId, Option<Round>)>,

@@ -12,6 +12,8 @@ impl ServiceSpec {
     pub const CONTAINER_NAME_LABEL: &'static str = "com.docker.stack.container-name";
     /// The label with the last value of `ForceUpdate` that has asked only for a restart. Any other one asks for new containers.
     pub const RESTART_LABEL: &'static str = "com.docker.stack.restart";
+    /// The label with the image that an update or an undo has brought. Unlike `up`, such a change starts no stopped container.
+    pub const UPDATED_LABEL: &'static str = "com.docker.stack.updated";
     /// The [level of features](crate::machine::NodeFacts::feature_level) whose nodes [keep containers](Self::keeps_containers),
     /// and share namespaces between stacks.
     pub const CONTAINERS_LEVEL: u32 = 5;
@@ -63,6 +65,13 @@ impl ServiceSpec {
         let forced = self.task_template.force_update;
         forced != earlier.task_template.force_update
             && self.labels.get(Self::RESTART_LABEL) != Some(&forced.to_string())
+    }
+
+    /// Whether an update or an undo has replaced the image of an earlier spec.
+    #[must_use]
+    pub fn is_update_of(&self, earlier: &Self) -> bool {
+        let image = &self.container().image;
+        *image != earlier.container().image && self.labels.get(Self::UPDATED_LABEL) == Some(image)
     }
 
     /// The host name of a replica whose file gives none. Compose takes the container's id, but that changes with a move.

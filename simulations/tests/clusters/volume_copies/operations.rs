@@ -2,7 +2,7 @@
 
 use shoal_scheduler::{
     app::{AppRecord, Ending},
-    order::{Command, WriteConcern},
+    order::{Command, Order, WriteConcern},
     peer::Peer,
 };
 use shoal_sim::{
@@ -161,6 +161,85 @@ fn an_update_through_swarms_api_can_be_undone() {
     assert!(has_write_of(&world, first) && !has_write_of(&world, second));
     carry_out(&mut world, 0, |peer| SHOP.up(peer, 3, None));
     assert_eq!(record(&world, 0).versions[0].number, 2);
+}
+
+/// `up` without `--copies`, and with a change of each container's spec.
+fn up_without_copies(
+    peer: &mut Peer,
+    release: u64,
+    change: impl Fn(&mut serde_json::Value),
+) -> Command {
+    let Command::App(mut order) = SHOP.up(peer, release, None) else {
+        panic!("`up` is an order about an app");
+    };
+    order.options.protection = None;
+    for one in &mut order.changes {
+        if let Order::CreateService { spec_json: text }
+        | Order::UpdateService {
+            spec_json: Some(text),
+            ..
+        } = one
+        {
+            let mut spec: serde_json::Value = text.parse().expect("JSON");
+            let container = &mut spec["TaskTemplate"]["ContainerSpec"];
+            container["Mounts"][0]["VolumeOptions"]["Labels"] =
+                serde_json::json!({"com.docker.stack.namespace": "shop"});
+            change(container);
+            *text = spec.to_string();
+        }
+    }
+    Command::App(order)
+}
+
+#[test]
+fn a_lone_machine_undoes_an_update_of_data_without_copies() {
+    let mut world = cluster(1);
+    let mut writers = Vec::new();
+    for release in [1, 2] {
+        assert_eq!(
+            send(&mut world, 0, |peer| up_without_copies(
+                peer,
+                release,
+                |_| {}
+            )),
+            Ok(())
+        );
+        pass(&mut world, SECOND * 80);
+        writers.push(world.running_tasks(DATA)[0].1);
+    }
+    carry_out(&mut world, 0, undo);
+    assert_eq!(releases(&world), [1, 1]);
+    assert!(has_write_of(&world, writers[0]) && !has_write_of(&world, writers[1]));
+}
+
+#[test]
+fn an_app_without_data_goes_back_to_its_former_image() {
+    let mut world = cluster(1);
+    let images = [1, 2].map(|number| format!("project:latest@sha256:{number:064}"));
+    for image in &images {
+        let change = |container: &mut serde_json::Value| {
+            (container["Image"], container["Mounts"]) =
+                (image.as_str().into(), serde_json::json!([]));
+        };
+        assert_eq!(
+            send(&mut world, 0, |peer| up_without_copies(peer, 1, change)),
+            Ok(())
+        );
+        pass(&mut world, SECOND * 80);
+    }
+    carry_out(&mut world, 0, undo);
+    let running = world.machines[0]
+        .tasks
+        .values()
+        .filter(|task| task.is_running);
+    assert_eq!(
+        Vec::from_iter(running.map(|task| &task.spec.container().image)),
+        [&images[0]; 2]
+    );
+    assert_eq!(
+        record(&world, 0).former_images.last().map(|one| &one.image),
+        Some(&images[1])
+    );
 }
 
 #[test]

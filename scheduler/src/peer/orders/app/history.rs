@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{Change, millis};
 use crate::{
-    app::{AppRecord, Commit, OperationKind, Version},
+    app::{self, AppRecord, Commit, OperationKind, Version},
     order::AppOrder,
     peer::{Knowledge, knowledge::desired::service::Service},
     spec::ServiceSpec,
@@ -23,11 +23,13 @@ pub(super) fn commit(
     record: &AppRecord,
 ) -> Commit {
     let images = |specs: &[Arc<ServiceSpec>]| {
-        let of_projects = specs
-            .iter()
-            .filter(|spec| spec.labels.contains_key(ServiceSpec::DIALECT_LABEL));
+        // Automatic updates must not bring back what was undone.
+        let noted = specs.iter().filter(|spec| {
+            options.kind == OperationKind::Undo
+                || spec.labels.contains_key(ServiceSpec::DIALECT_LABEL)
+        });
         BTreeSet::from_iter(
-            of_projects
+            noted
                 .map(|spec| spec.container().image.clone())
                 .filter(|image| image.contains('@')),
         )
@@ -36,13 +38,23 @@ pub(super) fn commit(
         .versions
         .last()
         .filter(|last| is_restart(change, last));
+    // An app without data needs no snapshot to go back. Its history begins with its first new image.
+    let needs_only_specs = options.kind == OperationKind::Deploy
+        && !options.no_snapshot
+        && !change.before.is_empty()
+        && change
+            .before
+            .iter()
+            .all(|spec| !app::has_data(spec) && !spec.is_per_zone())
+        && (change.has_new_image() || (!record.versions.is_empty() && change.has_new_version()));
     Commit {
         protection: options
             .protection
             .clone()
             .filter(|new| *new != record.protection || (record.orders == 0 && !new.0.is_empty())),
-        replaced: (restarted.is_none() && change.needs_snapshot(&known.desired, options))
-            .then(|| present(known, app, record, options.revision.clone())),
+        replaced: (restarted.is_none()
+            && (needs_only_specs || change.needs_snapshot(&known.desired, options)))
+        .then(|| present(known, app, record, options.revision.clone())),
         returns_to: match options.kind {
             OperationKind::Undo => Some(options.version),
             OperationKind::Deploy => restarted.map(|last| last.number),

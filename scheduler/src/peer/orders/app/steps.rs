@@ -4,18 +4,38 @@ use std::collections::BTreeSet;
 
 use super::{Change, Draft};
 use crate::{
-    app::{Operation, OperationKind, Step},
+    app::{self, Operation, OperationKind, Step},
     order::AppOptions,
     peer::knowledge::Desired,
     spec::ServiceSpec,
 };
 
 impl Change {
-    /// Whether the app has data with copies, and a program or setting may run on it that has not done so before. Many people
-    /// update an app with `down` and `up`.
+    /// Whether a service gets another image.
+    pub(super) fn has_new_image(&self) -> bool {
+        self.after.iter().any(|new| {
+            let mut before = self.before.iter();
+            before.any(|old| old.name == new.name && old.container().image != new.container().image)
+        })
+    }
+
+    /// Whether a program or setting is new.
+    pub(super) fn has_new_version(&self) -> bool {
+        let mut after = self.after.iter();
+        after.any(|new| !self.before.iter().any(|old| old.is_same_version(new)))
+    }
+
+    /// Whether the app has data, and a program or setting may run on it that has not done so before. Many people update an
+    /// app with `down` and `up`.
     pub(super) fn needs_snapshot(&self, desired: &Desired, options: &AppOptions) -> bool {
+        // Data without copies gets its snapshot on its own machine. That takes too long for Swarm's API, whose old tasks are
+        // gone by then. Turning copies on is no update.
+        let gains_copies = self.after.iter().any(|spec| spec.copies().is_some())
+            && self.before.iter().all(|spec| spec.copies().is_none());
+        let may_be_local =
+            options.kind != OperationKind::Update && (!gains_copies || self.has_new_image());
         let is_protected = |spec: &ServiceSpec| {
-            spec.copies().is_some()
+            (spec.copies().is_some() || (may_be_local && app::has_kept_data(spec)))
                 && !spec.is_per_zone()
                 && desired
                     .catalog
@@ -26,10 +46,7 @@ impl Change {
             && !options.forgets
             && self.before.iter().any(|spec| is_protected(spec))
             && match options.kind {
-                OperationKind::Deploy | OperationKind::Update => self
-                    .after
-                    .iter()
-                    .any(|new| !self.before.iter().any(|old| old.is_same_version(new))),
+                OperationKind::Deploy | OperationKind::Update => self.has_new_version(),
                 OperationKind::Down => self.after.len() < self.before.len(),
                 OperationKind::Undo | OperationKind::Restore => false,
             }
