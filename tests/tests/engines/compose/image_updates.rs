@@ -1,4 +1,4 @@
-//! PostgreSQL gets newer images from a registry by itself, while a client writes.
+//! Apps get newer images from a registry, while clients write.
 
 use std::{fs, process::Command, time::Duration};
 
@@ -96,6 +96,8 @@ fn a_good_update_arrives_by_itself_and_a_harmful_one_is_undone_with_all_rows() {
             .matches("\"GET /v2/db/manifests")
             .count()
     };
+    // A new version is read once, for its label.
+    app.sh("shoal app update");
     let pulls = asked();
     assert!(app.sh("shoal app update | grep ^fresher").contains("/db:1"));
     app.soon(
