@@ -129,3 +129,6 @@ pub use trust::TrustSet;
 #[allow(deprecated, reason = "released paths")]
 #[cfg(target_os = "linux")]
 pub use crate::compat::Refusal;
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub use packet_filter::crossings::Crossings;

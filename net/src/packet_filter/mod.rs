@@ -8,6 +8,7 @@ pub(crate) mod claims;
 pub(crate) mod client_addresses;
 pub(crate) mod commands;
 pub(crate) mod conntrack;
+pub(crate) mod crossings;
 pub(crate) mod firewall;
 pub(crate) mod forwards;
 pub(crate) mod inventory;

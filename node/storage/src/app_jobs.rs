@@ -8,15 +8,17 @@ use shoal_api_types::{
     jobs::{DataJob, FoundSnapshot, Job, Purpose, Reverted},
 };
 use shoal_membership::NodeId;
+use shoal_net::Crossings;
 use shoal_scheduler::{
     app::{AppJob, DataSnapshot, JobOutput, JobResult, Part},
     peer::Ticket,
+    task::NetworkId,
     view::NodeStatus,
     volume::{CopyFailure, short_id},
 };
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::{Storage, requested_snapshots};
+use crate::{Shared, Storage, requested_snapshots};
 
 /// The jobs that are under way. They end when this is dropped.
 #[derive(Default)]
@@ -90,6 +92,53 @@ async fn run(storage: &Storage, job: AppJob) -> JobResult {
             shared.own_name()
         ))),
     }
+}
+
+/// Begins the count of an app's traffic with others. Without networks, this ends it.
+pub(crate) async fn count_traffic(
+    shared: &Shared,
+    app: &str,
+    networks: &[NetworkId],
+) -> Result<(), CopyFailure> {
+    let (counter, bridges) = (
+        Crossings::named(&shared.data_dir, app),
+        bridges(shared, networks).await?,
+    );
+    counter
+        .begin(&bridges)
+        .await
+        .map_err(|error| CopyFailure::lasting(error.to_string()))
+}
+
+/// The number of packets since [`count_traffic`].
+pub(crate) async fn counted_traffic(
+    shared: &Shared,
+    app: &str,
+    networks: &[NetworkId],
+) -> Result<u64, CopyFailure> {
+    let (counter, bridges) = (
+        Crossings::named(&shared.data_dir, app),
+        bridges(shared, networks).await?,
+    );
+    counter
+        .read(&bridges)
+        .await
+        .map_err(|error| CopyFailure::lasting(error.to_string()))
+}
+
+/// Fails if a network has other containers than tasks. No counter sees their traffic.
+async fn bridges(shared: &Shared, networks: &[NetworkId]) -> Result<Vec<String>, CopyFailure> {
+    let mut all = Vec::new();
+    for network in networks.iter().filter_map(|id| shared.engine.network(*id)) {
+        if shared.engine.other_containers(network.id).await != Some(Vec::new()) {
+            return Err(CopyFailure::lasting(format!(
+                "network {} has other containers",
+                network.name
+            )));
+        }
+        all.push(network.bridge);
+    }
+    Ok(all)
 }
 
 fn node_of(part: &Part) -> Result<NodeId, CopyFailure> {

@@ -37,8 +37,14 @@ objects! {
     pub struct AppUpdate {
         /// The images that have newer versions.
         newer: Vec<String>,
-        /// Those whose newer versions have failed.
+        /// Those whose newer versions have failed, or were undone.
         skipped: Vec<String>,
+        /// Of these, the ones that the app has had and left, although they have not failed.
+        undone: Vec<String>,
+        /// For some of all these images: the present and the newer version from their labels, in words.
+        versions: super::Labels,
+        /// A sentence for each image for which no registry is asked.
+        unchecked: Vec<String>,
         /// A sentence for each registry that could not be asked.
         unanswered: Vec<String>,
         /// When it is updated by itself. Empty: never.

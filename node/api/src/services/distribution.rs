@@ -28,6 +28,7 @@ const REGISTRY_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// `GET /distribution/{name}/json`; a name may have slashes. With `prefer-local=true`, the registry is asked only if the
 /// cluster lacks the image. With `volumes=true`, the answer only lists the volumes that the cluster's image declares.
+/// With `version=true` as well, it has only the version in that image's labels.
 /// With `app=NAME`, the versions that this app has run count, too.
 pub(crate) async fn inspect(
     State(handle): State<AgentHandle>,
@@ -38,6 +39,13 @@ pub(crate) async fn inspect(
     let image = rest.strip_suffix("/json").filter(|image| !image.is_empty());
     let image = image.ok_or(ApiError::PageNotFound)?;
     let namespace = handle.person.as_ref().and_then(|person| person.namespace());
+    if let Some(storage) = handle
+        .volumes
+        .storage()
+        .filter(|_| parameters.flag("version"))
+    {
+        return body::json(&json!({"Version": storage.images().provenance(image).await.version}));
+    }
     if parameters.flag("volumes") {
         let volumes = handle
             .others

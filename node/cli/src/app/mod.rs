@@ -35,7 +35,7 @@ const LAYOUT: Layout = Layout {
 /// The option of the commands that update or remove an app.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(crate) struct UndoArgs {
-    /// Take no snapshot of an app with copies first; the change then can't be undone
+    /// Take no snapshot of the app's data first; the change then can't be undone
     #[arg(long)]
     pub(crate) no_snapshot: bool,
 }
@@ -85,9 +85,10 @@ pub(crate) async fn run(session: &mut Session, command: AppCommand) -> Result<()
         AppCommand::Cancel { app, force, plan } => cancel(session, app, *force, *plan).await,
         AppCommand::History { app, list } => {
             let record = existing(session, app).await?;
-            let rows = (record.versions.iter().rev())
-                .map(|version| history_row(session, version))
-                .collect();
+            let mut rows = Vec::new();
+            for version in record.versions.iter().rev() {
+                rows.push(history_row(session, version).await);
+            }
             list.print(&mut session.out, &LAYOUT, rows)
         }
     }
@@ -166,10 +167,20 @@ async fn cancel(session: &mut Session, app: &str, force: bool, plan: bool) -> Re
     session.out.line(&harmless(&effect))
 }
 
-fn history_row(session: &Session, version: &Version) -> Row {
-    let images = version
-        .services()
-        .map(|spec| short_image(&spec.container().image));
+async fn history_row(session: &Session, version: &Version) -> Row {
+    let mut images = Vec::new();
+    for spec in version.services() {
+        let image = &spec.container().image;
+        // The image may be gone. An older agent answers with its volumes.
+        let found = session.client.find::<serde_json::Value>(format!(
+            "/distribution/{image}/json?volumes=true&version=true"
+        ));
+        let found = found.await.ok().flatten().unwrap_or_default();
+        images.push(match found["Version"].as_str() {
+            None | Some("") => short_image(image),
+            Some(label) => format!("{} ({label:.40})", short_image(image)),
+        });
+    }
     let snapshots = version.snapshots.iter().flat_map(|one| one.ids.clone());
     let ran_well = if version.ran_well { "yes" } else { "no" };
     let revision = version.revision.as_deref().unwrap_or_default();
@@ -178,7 +189,7 @@ fn history_row(session: &Session, version: &Version) -> Row {
         ("Replaced", age_of(session, version)),
         ("RanWell", ran_well.to_owned()),
         ("Revision", harmless(revision)),
-        ("Images", harmless(&Vec::from_iter(images).join(", "))),
+        ("Images", harmless(&images.join(", "))),
         ("Snapshots", harmless(&Vec::from_iter(snapshots).join(","))),
     ])
 }

@@ -42,6 +42,9 @@ pub(crate) struct UpdateArgs {
     /// Only ask the registries, and show what would be updated
     #[arg(long, conflicts_with_all = ["auto", "daily_check"])]
     plan: bool,
+    /// Take no snapshot of the app's data first; the update then can't be undone
+    #[arg(long, conflicts_with_all = ["auto", "daily_check"])]
+    no_snapshot: bool,
 }
 
 pub(super) async fn run(session: &mut Session, args: &UpdateArgs) -> Result<(), CliError> {
@@ -76,6 +79,13 @@ pub(super) async fn run(session: &mut Session, args: &UpdateArgs) -> Result<(), 
         std::collections::BTreeSet::from_iter(found.iter().flat_map(|app| &app.update.unanswered))
     {
         session.out.note(&format!("warning: {}", harmless(words)))?;
+    }
+    for app in &found {
+        for words in &app.update.unchecked {
+            session
+                .out
+                .note(&harmless(&format!("{}: {words}", app.name)))?;
+        }
     }
     if name.is_none() && !args.all {
         return list(session, &found);
@@ -114,22 +124,44 @@ async fn apps(session: &Session, name: Option<&str>) -> Result<Vec<AppStatus>, C
     }
 }
 
-fn offers(app: &AppStatus) -> String {
-    let skipped = app
-        .update
-        .skipped
+/// `has_skipped`: with the images that have failed or were undone.
+fn offers(app: &AppStatus, has_skipped: bool) -> String {
+    let update = &app.update;
+    let all = update
+        .newer
         .iter()
-        .map(|image| format!("{image} (has failed before)"));
-    harmless(&Vec::from_iter(app.update.newer.iter().cloned().chain(skipped)).join(", "))
+        .chain(update.skipped.iter().filter(|_| has_skipped));
+    let described = all.map(|image| {
+        let past = match update.undone.contains(image) {
+            true => Some("was undone"),
+            false => update
+                .skipped
+                .contains(image)
+                .then_some("has failed before"),
+        };
+        match Vec::from_iter(
+            update
+                .versions
+                .get(image)
+                .map(String::as_str)
+                .into_iter()
+                .chain(past),
+        ) {
+            remarks if remarks.is_empty() => image.clone(),
+            remarks => format!("{image} ({})", remarks.join("; ")),
+        }
+    });
+    harmless(&Vec::from_iter(described).join(", "))
 }
 
 fn list(session: &mut Session, all: &[AppStatus]) -> Result<(), CliError> {
     let rows = all.iter().map(|app| {
-        let (update, offers) = (&app.update, offers(app));
+        let (update, offers) = (&app.update, offers(app, true));
         let newer = match &offers[..] {
             _ if !update.activity.is_empty() => "being updated",
-            "" if update.unanswered.is_empty() => "none",
-            "" => "not known",
+            "" if !update.unanswered.is_empty() => "not known",
+            "" if !update.unchecked.is_empty() => "not all are checked",
+            "" => "none",
             some => some,
         };
         let window = match (&update.window[..], &update.hindrance[..]) {
@@ -152,9 +184,12 @@ async fn update(
     args: &UpdateArgs,
     waiting: &[AppStatus],
 ) -> Result<(), CliError> {
-    let (name, offers) = (&app.name, offers(app));
+    let (name, offers) = (&app.name, offers(app, !args.all));
     if offers.is_empty() && app.update.activity.is_empty() {
         return match app.update.unanswered.is_empty() {
+            true if !app.update.unchecked.is_empty() => session
+                .out
+                .line(&format!("No newer image was found for {name}")),
             true => session.out.line(&format!("{name} has the newest images")),
             false => Err(CliError::failed(format!("{name} stays as it is"))),
         };
@@ -172,7 +207,13 @@ async fn update(
     }
     session
         .client
-        .post(Target::new(PATH).segment(name), None)
+        .post(
+            Target::new(PATH)
+                .segment(name)
+                .with("only-new", args.all)
+                .with("no-snapshot", args.no_snapshot),
+            None,
+        )
         .await?;
     session
         .out
@@ -188,7 +229,7 @@ async fn update(
     tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted(words)),
-        ended = follow(session, name) => ended,
+        ended = follow_from(session, name, if args.all { &app.update.skipped } else { &[] }) => ended,
     }
 }
 
@@ -199,15 +240,26 @@ pub(super) async fn is_under_way(session: &Session, name: &str) -> bool {
 }
 
 pub(super) async fn follow(session: &mut Session, name: &str) -> Result<(), CliError> {
+    follow_from(session, name, &[]).await
+}
+
+/// `left_out`: the skipped images that the update does not try.
+async fn follow_from(
+    session: &mut Session,
+    name: &str,
+    left_out: &[String],
+) -> Result<(), CliError> {
     let mut told = String::new();
     loop {
         let app = apps(session, Some(name)).await?.swap_remove(0);
         let update = app.update;
         if update.activity.is_empty() {
             return match &update.failure[..] {
-                "" if !update.skipped.is_empty() => Err(CliError::failed(format!(
-                    "{name} is not updated, because somebody has brought its former images back"
-                ))),
+                "" if update.skipped.iter().any(|one| !left_out.contains(one)) => {
+                    Err(CliError::failed(format!(
+                        "{name} is not updated, because somebody has brought its former images back"
+                    )))
+                }
                 "" if app.running == 0 && app.state != "running" => Err(CliError::failed(format!(
                     "{name} has the newer images, but does not run now: see shoal status"
                 ))),

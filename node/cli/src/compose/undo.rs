@@ -4,9 +4,10 @@ use serde_json::Value;
 use shoal_api_types::{
     apps::request::{AppRequest, Change},
     objects::spec,
+    protection::unkept_folders,
 };
 use shoal_client::error::CliError;
-use shoal_scheduler::{app::OperationKind, order::AppOptions};
+use shoal_scheduler::{app::OperationKind, order::AppOptions, spec::ServiceSpec};
 
 use super::waiting;
 use crate::{
@@ -48,10 +49,7 @@ pub(super) async fn run(
     let version = version.ok_or_else(|| {
         CliError::failed(match args.to {
             Some(number) => format!("{name} has no version {number}: see shoal app history {name}"),
-            None if !app.record.protection.0.is_empty() => format!("{name} has no update to undo"),
-None => format!(
-                "{name} has no update to undo. Only updates of apps with copies can be undone: see shoal status"
-            ),
+            None => format!("{name} has no update to undo"),
         })
     })?;
     let present = restoring::services_of(session, Some(name))
@@ -62,7 +60,7 @@ None => format!(
     let specs: Vec<Value> = version
         .specs
         .iter()
-        .filter_map(|json| Some(restoring::resumed(&json.parse().ok()?)))
+        .filter_map(|json| Some(as_update(restoring::resumed(&json.parse().ok()?))))
         .collect();
     let added = present.iter().filter(|one| {
         one.spec.stack() == Some(name)
@@ -93,14 +91,27 @@ None => format!(
             .out
             .note("warning: the later versions leave the history. Their data stays in snapshots")?;
     }
+    for spec in version.services() {
+        for mount in unkept_folders(&spec).iter().filter(|one| !one.read_only) {
+            session.out.note(&crate::format::words::harmless(&format!(
+                "warning: folder {} is in no snapshot, so it keeps its present files",
+                mount.source
+            )))?;
+        }
+    }
+    let has_data = !version.snapshots.is_empty();
+    if is_plan && !has_data {
+        return plan::show(session, plan::of_services(&changes)).await;
+    }
     if is_plan {
         session.out.note(&format!("warning: the app would get its data of {age}, and lack all later writes. The present data would be kept as a snapshot"))?;
         return plan::show(session, plan::of_services(&changes)).await;
     }
     plan::check(session, plan::of_services(&changes)).await?;
-    session
-        .out
-        .note(&format!("Going back to the version and the data of {age}"))?;
+    session.out.note(&format!(
+        "Going back to the version{} of {age}",
+        if has_data { " and the data" } else { "" }
+    ))?;
     let is_recent = (session.now)()
         .as_millisecond()
         .unsigned_abs()
@@ -109,7 +120,7 @@ None => format!(
     confirm(
         session,
         "The app will lack all later writes. Go on?",
-        args.yes || is_recent,
+        args.yes || is_recent || !has_data,
     )?;
     let mut options = AppOptions::of(OperationKind::Undo);
     options.version = version.number;
@@ -123,4 +134,13 @@ None => format!(
         .await?;
     session.out.note("If you have edited the files in your folder, change them back before the next `up`. The images stay until you pull, build or tag them again")?;
     waiting::until_started(session, name).await
+}
+
+/// Keeps the stopped containers of a service stopped when it gets this spec.
+fn as_update(mut json: Value) -> Value {
+    let spec = spec::of_service(&json);
+    if spec.keeps_containers() {
+        json["Labels"][ServiceSpec::UPDATED_LABEL] = spec.container().image.as_str().into();
+    }
+    json
 }

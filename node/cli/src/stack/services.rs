@@ -125,11 +125,12 @@ impl<'a> StackService<'a> {
 /// Keeps the counter that `service update --force` has raised. Without it, the deployment would replace the tasks
 /// again.
 fn keep_forced(spec: &mut Value, service: &Service) {
-    let label = ServiceSpec::RESTART_LABEL;
-    if let Some(restart) = service.spec.labels.get(label)
-        && spec["Labels"][label].is_null()
-    {
-        spec["Labels"][label] = restart.as_str().into();
+    for label in [ServiceSpec::RESTART_LABEL, ServiceSpec::UPDATED_LABEL] {
+        if let Some(value) = service.spec.labels.get(label)
+            && spec["Labels"][label].is_null()
+        {
+            spec["Labels"][label] = value.as_str().into();
+        }
     }
     let forced = service.spec.json().pointer("/TaskTemplate/ForceUpdate");
     if let (Some(forced), Some(task)) = (forced, spec.get_mut("TaskTemplate")) {

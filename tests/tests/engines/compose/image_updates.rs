@@ -163,3 +163,66 @@ fn a_good_update_arrives_by_itself_and_a_harmful_one_is_undone_with_all_rows() {
     assert_eq!(app.sh(version), "2");
     app.sh("shoal app update --auto off; c down -v");
 }
+
+#[test]
+fn an_update_without_copies_respects_its_owner_and_keeps_what_a_worker_has_fetched() {
+    if !has_programs(&["docker-registry"]) {
+        return;
+    }
+    let Some(turn) = Turn::take() else { return };
+    let (lab, folder) = (turn.lab(), tempfile::tempdir().unwrap());
+    let (_registry, host) = (Registry::start(lab, folder.path()), lab.registry());
+    let keys = format!("image: '{host}/worker', stop_signal: SIGKILL");
+    let file = format!(
+        "{{services: {{work: {{{keys}, volumes: ['data:/data']}}, admin: {{{keys}}}}}, volumes: {{data: {{}}}}}}"
+    );
+    let app = App::new(lab, "owned", &file);
+    let release = |version: u32, end: &str| {
+        let script = format!("echo {version} >>/data/log; {end}");
+        let recipe = format!(
+            "FROM shoal-lab:1\nLABEL org.opencontainers.image.version=v{version}\nCMD [\"sh\", \"-c\", {script:?}]"
+        );
+        let file = lab.file("worker.recipe", &recipe);
+        app.sh(&format!("docker build -qt {host}/worker - <{file:?}; docker push -q {host}/worker; docker rmi {host}/worker"));
+    };
+    let (log, running) = (
+        "cat $(docker volume inspect -f '{{.Mountpoint}}' owned_data)/log | xargs",
+        "c ps --services --status running",
+    );
+    release(1, "sleep 999");
+    app.sh("c up -d; docker stop owned-admin-1");
+    app.soon(running, "work");
+
+    release(2, "sleep 999");
+    assert!(
+        app.sh("shoal app update owned --plan")
+            .ends_with("(v1 to v2)")
+    );
+    app.sh("shoal app update -d owned");
+    app.soon(log, "1 2");
+    app.soon("shoal app history owned | grep -c '(v1)'", "1");
+    assert_eq!(app.sh(running), "work");
+    app.sh("c undo");
+    app.soon(log, "1 1");
+    app.soon("shoal status | grep -c 'owned is being updated'", "0");
+    assert!(
+        app.sh("shoal app update | grep ^owned")
+            .contains("(v1 to v2; was undone)")
+    );
+    assert_eq!(app.sh("shoal app update --all"), "No newer image was found");
+
+    release(3, "exit 1");
+    app.on(1, "shoal app update owned")
+        .refused(&["(v1 to v3)", "without a lost write"]);
+    app.soon(log, "1 1 1");
+    assert_eq!(app.sh(running), "work");
+
+    release(
+        4,
+        &format!("busybox wget -qO /dev/null http://{host}/v2/; exit 1"),
+    );
+    app.on(1, "shoal app update owned")
+        .refused(&["may have served clients"]);
+    assert_eq!(app.sh(log), "1 1 1 4");
+    app.sh("c down -v");
+}

@@ -2,8 +2,10 @@
 //!
 //! One manager asks the registries each day (`asking.rs`), and begins an update while an app's window is open. Any manager begins one for a
 //! user (`routes.rs`). That manager pulls, orders the update, watches the new version (`verdict.rs`), and perhaps goes back (`trial.rs`).
+//! Data goes back only with a proof that the new version has served nobody (`isolation.rs`).
 
 mod asking;
+mod isolation;
 pub(crate) mod routes;
 mod trial;
 mod verdict;
@@ -20,7 +22,7 @@ use shoal_scheduler::{
     app::{self, Trial, Updates},
     maintenance::{self, Setting},
     recovery::Finding,
-    spec::{Folder, MountType},
+    spec::ServiceSpec,
     view::{ClusterView, NodeStatus, ServiceView},
 };
 use shoal_storage::Storage;
@@ -116,12 +118,7 @@ fn services_of<'a>(view: &'a ClusterView, app: &str) -> Vec<&'a ServiceView> {
 }
 
 fn has_data(service: &ServiceView) -> bool {
-    let mut mounts = service.spec.container().mounts.iter();
-    mounts.any(|mount| {
-        !mount.read_only
-            && (mount.kind == MountType::Volume
-                || (mount.kind == MountType::Bind && !Folder::is_of_system(&mount.source)))
-    })
+    app::has_data(&service.spec)
 }
 
 /// Why an app is not updated by itself, for users.
@@ -132,9 +129,14 @@ fn hindrance(view: &ClusterView, app: &str) -> Option<&'static str> {
     } else if services.iter().any(|one| one.spec.is_per_zone()) {
         Some("it runs in each zone")
     } else if services.iter().any(|one| has_data(one))
-        && services.iter().all(|one| one.spec.copies().is_none())
+        && !services.iter().any(|one| app::has_kept_data(&one.spec))
     {
-        Some("its data has no copies, so a bad update could not be undone")
+        Some("snapshots leave all its data out (see `x-shoal: {keep: all}`)")
+    } else if view.homes.iter().any(|((service, _), node)| {
+        services.iter().any(|one| one.id == *service)
+            && view.nodes.get(node).is_some_and(|node| node.is_demoted)
+    }) {
+        Some("its data is on a worker, which makes no snapshots for updates")
     } else {
         None
     }
@@ -149,7 +151,45 @@ fn offers(view: &ClusterView, app: &str, state: &Updates) -> BTreeMap<String, St
     pairs.collect()
 }
 
+/// The name of an image without its digest.
+fn name_of(image: &str) -> &str {
+    image.split('@').next().unwrap_or_default()
+}
+
+/// The versions in the labels of an image and of its successor, for users.
+fn versions(state: &Updates, old: &str, new: &str) -> Option<String> {
+    let new = state.versions.get(new)?;
+    Some(match state.versions.get(old) {
+        Some(old) if old == new => format!("a new build of {new}"),
+        Some(old) => format!("{old} to {new}"),
+        None => new.clone(),
+    })
+}
+
 impl Updater {
+    /// The images that only a user brings: those that have failed, and those that the app has had and left.
+    fn held_back(&self, view: &ClusterView, app: &str, state: &Updates) -> BTreeSet<String> {
+        let record = self
+            .storage
+            .apps()
+            .borrow()
+            .get(app)
+            .cloned()
+            .unwrap_or_default();
+        let rolled_back = services_of(view, app).into_iter().filter_map(|one| {
+            one.update
+                .as_ref()
+                .filter(|update| update.stage.is_rollback())?;
+            let spec: ServiceSpec = serde_json::from_str(one.previous_spec_json.as_ref()?).ok()?;
+            Some(spec.task_template.container_spec.image)
+        });
+        let former = record.former_images.iter().map(|one| one.image.clone());
+        former
+            .chain(rolled_back)
+            .chain(state.skipped.iter().cloned())
+            .collect()
+    }
+
     fn of(handle: AgentHandle) -> Option<Self> {
         let storage = handle.volumes.storage()?.clone();
         Some(Self { handle, storage })
@@ -184,8 +224,9 @@ impl Updater {
         }
     }
 
-    async fn begin(&self, app: &str, images: BTreeMap<String, String>) {
+    async fn begin(&self, app: &str, images: BTreeMap<String, String>, no_snapshot: bool) {
         let mut trial = Trial::default();
+        trial.no_snapshot = no_snapshot;
         (trial.node, trial.images) = (self.view().this_node.to_string(), images);
         self.change(app, |state| state.trial = Some(trial)).await;
     }
@@ -236,8 +277,9 @@ impl Updater {
             .iter()
             .filter(|(app, _)| is_calm && open.contains(*app))
         {
-            let mut images = offers(&view, app, state);
-            images.retain(|_, newer| !state.skipped.contains(newer));
+            let (mut images, held_back) =
+                (offers(&view, app, state), self.held_back(&view, app, state));
+            images.retain(|_, newer| !held_back.contains(newer));
             let has_just_failed = state.last.as_ref().is_some_and(|last| {
                 last.failure.is_some()
                     && wall_time::now().abs_diff(Duration::from_secs(last.at)) < AGAIN_AFTER
@@ -257,7 +299,7 @@ impl Updater {
                 && runs
                 && hindrance(&view, app).is_none()
             {
-                return self.begin(app, images).await;
+                return self.begin(app, images, false).await;
             }
         }
     }

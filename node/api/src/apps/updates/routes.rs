@@ -7,7 +7,7 @@ use shoal_api_types::objects::{AppUpdate, Status};
 use shoal_host::wall_time;
 use shoal_scheduler::{maintenance::Setting, view::harmless};
 
-use super::{DAY, Updater, apps, asking, hindrance, offers, services_of};
+use super::{DAY, Updater, apps, asking, hindrance, name_of, offers, services_of, versions};
 use crate::{
     apps::records::full_name,
     backend::handle::AgentHandle,
@@ -59,9 +59,11 @@ pub(crate) async fn check(
 }
 
 /// `POST /shoal/v1/updates/{app}`: begins an update to the images that the last question has found. It goes on without the client.
+/// `?only-new=true` leaves out those that have failed or were undone, and `?no-snapshot=true` the snapshot.
 pub(crate) async fn begin(
     State(handle): State<AgentHandle>,
     Id(app): Id,
+    parameters: Parameters,
 ) -> Result<StatusCode, ApiError> {
     let updater = updater_of(handle)?;
     known(&updater, &app)?;
@@ -76,9 +78,15 @@ pub(crate) async fn begin(
             "{app} can't be updated this way, because {why}. Pull its images, and deploy it again"
         )));
     }
-    let images = offers(&view, &app, &state);
+    let (mut images, held_back) = (
+        offers(&view, &app, &state),
+        updater.held_back(&view, &app, &state),
+    );
+    images.retain(|_, newer| !parameters.flag("only-new") || !held_back.contains(newer));
     if state.trial.is_none() && !images.is_empty() {
-        updater.begin(&app, images).await;
+        updater
+            .begin(&app, images, parameters.flag("no-snapshot"))
+            .await;
     }
     Ok(StatusCode::OK)
 }
@@ -105,14 +113,35 @@ pub(crate) fn add_to_status(handle: &AgentHandle, status: &mut Status) {
             all.get(&full).cloned().unwrap_or_default(),
             Setting::Updates.window(&view.spec, &full),
         );
-        for newer in offers(&view, &app.name, &state).into_values() {
-            let list = if state.skipped.contains(&newer) {
-                &mut update.skipped
-            } else {
-                &mut update.newer
-            };
-            list.push(shown(newer.split('@').next().unwrap_or_default()));
+        let held_back = updater.held_back(&view, &full, &state);
+        for (old, newer) in offers(&view, &app.name, &state) {
+            let name = shown(name_of(&newer));
+            update
+                .versions
+                .extend(versions(&state, &old, &newer).map(|words| (name.clone(), shown(&words))));
+            if !held_back.contains(&newer) {
+                update.newer.push(name);
+                continue;
+            }
+            update
+                .undone
+                .extend((!state.skipped.contains(&newer)).then(|| name.clone()));
+            update.skipped.push(name);
         }
+        let services = services_of(&view, &app.name);
+        let unchecked = (state.unchecked.iter()).filter(|(image, _)| {
+            services
+                .iter()
+                .any(|one| one.spec.container().image == **image)
+        });
+        update.unchecked = unchecked
+            .map(|(image, why)| {
+                shown(&format!(
+                    "{} is not checked for newer versions, because {why}",
+                    name_of(image)
+                ))
+            })
+            .collect();
         update.window = window.map(|(_, text)| text.to_owned()).unwrap_or_default();
         hindrance(&view, &app.name)
             .unwrap_or_default()

@@ -6,20 +6,26 @@ use std::{
 };
 
 use serde_json::Value;
-use shoal_api_types::{apps::project::Revision, jobs::DataJob};
+use shoal_api_types::{
+    apps::{project::Revision, stopped},
+    jobs::DataJob,
+};
 use shoal_host::wall_time;
 use shoal_scheduler::{
-    app::{Attempt, OperationKind},
+    app::{Attempt, OperationKind, Step, Trial},
     order::{AppOptions, AppOrder, Command, Order},
     sites::SiteState,
-    spec::TaskSpec,
+    spec::{ServiceSpec, TaskSpec},
     view::{ServiceView, harmless},
 };
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Updater, has_data, services_of,
+    Updater, has_data,
+    isolation::Counters,
+    name_of, services_of,
     verdict::{Verdict, Watch},
+    versions,
 };
 use crate::{
     backend::orders::{Concern, submit},
@@ -37,6 +43,10 @@ enum Failure {
     Pull(String),
     #[error("The app runs as before: {0}")]
     Refused(String),
+    #[error(
+        "The app runs as before, because it can't get a snapshot: {why}. To do without: shoal app update {app} --no-snapshot"
+    )]
+    Unprepared { why: String, app: String },
     #[error("It was interrupted, and the app has its former images")]
     Interrupted,
     #[error("{0}. The app has gone back to its former images, and skips the newer ones")]
@@ -64,31 +74,33 @@ struct Update<'a> {
     app: &'a str,
     /// The images before, each with the one after.
     images: BTreeMap<String, String>,
+    counters: Counters<'a>,
 }
 
 /// Takes the update of an app to its end, and records that.
 pub(super) async fn run(updater: &Updater, app: &str) {
-    let trial = updater.state(app).trial.unwrap_or_default();
-    let (is_new, images) = (trial.activity.is_empty(), trial.images);
+    let state = updater.state(app);
+    let trial = state.trial.clone().unwrap_or_default();
     let update = Update {
         updater,
         app,
-        images,
+        images: trial.images.clone(),
+        counters: Counters::of(updater, app),
     };
-    let result = if is_new {
-        update.begin().await
+    let result = if trial.activity.is_empty() {
+        update.begin(trial.no_snapshot).await
     } else {
-        update.resume().await
+        update.resume(&trial).await
     };
+    update.counters.end().await;
     let mut last = Attempt::default();
     last.at = wall_time::now().as_secs();
     last.failure = result.err().map(|failure| {
-        let names = listed(
-            update
-                .images
-                .values()
-                .map(|image| image.split('@').next().unwrap_or_default()),
-        );
+        let names = Vec::from_iter(update.images.iter().map(|(old, new)| {
+            let versions = versions(&state, old, new).map(|words| format!(" ({words})"));
+            format!("{}{}", name_of(new), versions.unwrap_or_default())
+        }));
+        let names = listed(names.iter().map(String::as_str));
         harmless(&format!(
             "The update of {app} to a newer {names} has failed. {failure}"
         ))
@@ -113,43 +125,106 @@ fn settings(services: &[&ServiceView]) -> Vec<TaskSpec> {
 }
 
 impl Update<'_> {
-    async fn begin(&self) -> Result<(), Failure> {
+    async fn begin(&self, no_snapshot: bool) -> Result<(), Failure> {
         self.tell("Pulling the newer images").await;
         self.pull().await.map_err(Failure::Pull)?;
+        if !no_snapshot {
+            let app = self.app.to_owned();
+            self.prepare_snapshots()
+                .await
+                .map_err(|why| Failure::Unprepared { why, app })?;
+        }
         self.tell("Changing to the newer images").await;
         let (view, before) = (self.updater.view(), self.last_version());
         let (watch, mut options) = (Watch::begin(&view, &self.sites()), AppOptions::default());
-        options.stops_first = true;
+        (options.stops_first, options.no_snapshot) = (true, no_snapshot);
         options.revision = Revision::all(&view, self.app)
             .first()
             .map(|(newest, _)| newest.to_string());
-        self.order(&self.images, options)
-            .await
-            .map_err(Failure::Refused)?;
-        self.judge(
-            watch,
-            self.last_version().filter(|number| Some(*number) != before),
-        )
-        .await
+        let mut is_counted = false;
+        let counting = async {
+            is_counted = self.count_while_stopped().await;
+            std::future::pending().await
+        };
+        let ordered = tokio::select! {
+            ordered = self.replace(&self.images, options) => ordered,
+            never = counting => never,
+        };
+        ordered.map_err(Failure::Refused)?;
+        let version = self.last_version().filter(|number| Some(*number) != before);
+        self.judge(watch, version, is_counted).await
     }
 
     /// The agent has restarted, or another one has begun the update.
-    async fn resume(&self) -> Result<(), Failure> {
+    async fn resume(&self, trial: &Trial) -> Result<(), Failure> {
         self.until_idle().await;
+        self.set_stopped(&trial.stopped, false)
+            .await
+            .map_err(|error| Failure::Stuck("It was interrupted".to_owned(), error))?;
         if !self.has_any(self.images.values()) {
             return Err(Failure::Interrupted);
         }
-        self.judge(Watch::resume(), self.last_version()).await
+        let record = self
+            .updater
+            .storage
+            .apps()
+            .borrow()
+            .get(self.app)
+            .cloned()
+            .unwrap_or_default();
+        let version = record.versions.last().filter(|last| {
+            last.services()
+                .any(|spec| self.images.contains_key(&spec.container().image))
+        });
+        self.judge(Watch::resume(), version.map(|one| one.number), false)
+            .await
+    }
+
+    /// Lets the homes of the app's data copy most of it while the app still runs.
+    async fn prepare_snapshots(&self) -> Result<(), String> {
+        let view = self.updater.view();
+        let services = services_of(&view, self.app);
+        let homes = view
+            .homes
+            .iter()
+            .filter(|((id, _), _)| services.iter().any(|one| one.id == *id));
+        for node in BTreeSet::from_iter(homes.map(|(_, node)| *node)) {
+            self.tell("Preparing a snapshot").await;
+            let services = services.iter().map(|one| one.spec.name.clone()).collect();
+            // An older node does all the work while the app is stopped.
+            let answer = self
+                .updater
+                .storage
+                .run_data_job(node, DataJob::PrepareSnapshots { services })
+                .await;
+            if let Ok(Value::String(why)) = answer {
+                return Err(why);
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins to count the app's traffic after the old version has ended. Returns whether that was before the new one's start.
+    async fn count_while_stopped(&self) -> bool {
+        let is_stopped = |all: &std::sync::Arc<shoal_scheduler::app::Apps>| {
+            let operation = all.get(self.app).and_then(|one| one.operation.as_ref());
+            operation.is_some_and(|one| {
+                !one.stopped.is_empty() && matches!(one.step(), Some(Step::Snapshot { .. }))
+            })
+        };
+        let mut apps = self.updater.storage.apps();
+        let has_stopped = apps.wait_for(is_stopped).await.is_ok();
+        has_stopped && self.counters.begin().await && is_stopped(&apps.borrow())
     }
 
     async fn tell(&self, activity: &str) {
+        self.note(|trial| activity.clone_into(&mut trial.activity))
+            .await;
+    }
+
+    async fn note(&self, change: impl FnMut(&mut Trial)) {
         self.updater
-            .change(self.app, |state| {
-                state
-                    .trial
-                    .iter_mut()
-                    .for_each(|trial| activity.clone_into(&mut trial.activity))
-            })
+            .change(self.app, |state| state.trial.iter_mut().for_each(change))
             .await;
     }
 
@@ -210,28 +285,66 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// Replaces these images, and waits for the end of the operation.
-    async fn order(
+    /// Replaces these images. What this update has stopped starts again, and what a user has stopped does not.
+    async fn replace(
         &self,
         images: &BTreeMap<String, String>,
         options: AppOptions,
     ) -> Result<(), String> {
+        let (state, is_undo) = (
+            self.updater.state(self.app),
+            options.kind == OperationKind::Undo,
+        );
+        let stopped = state.trial.map(|trial| trial.stopped).unwrap_or_default();
+        self.order(options, |service, spec| {
+            if stopped.contains(&service.spec.name) {
+                stopped::set(spec, false);
+            }
+            let Some(image) = images.get(image_of(service)) else {
+                // An undo stops the services that it names.
+                return is_undo;
+            };
+            spec["TaskTemplate"]["ContainerSpec"]["Image"] = image.as_str().into();
+            if service.spec.keeps_containers() {
+                spec["Labels"][ServiceSpec::UPDATED_LABEL] = image.as_str().into();
+            }
+            // A task that has ended for good is never started again with the same spec. An undo takes a counter back.
+            if state.skipped.contains(image) {
+                spec["TaskTemplate"]["ForceUpdate"] = wall_time::now().as_secs().into();
+            }
+            true
+        })
+        .await
+    }
+
+    async fn set_stopped(&self, names: &BTreeSet<String>, stops: bool) -> Result<(), String> {
+        let mut options = AppOptions::default();
+        options.no_snapshot = true;
+        let change = |service: &ServiceView, spec: &mut Value| {
+            stopped::set(spec, stops);
+            names.contains(&service.spec.name)
+        };
+        if !names.is_empty() {
+            self.order(options, change).await?;
+        }
+        if !stops {
+            self.note(|trial| trial.stopped.clear()).await;
+        }
+        Ok(())
+    }
+
+    /// Changes the services for which `change` returns true, and waits for the end of the operation.
+    async fn order(
+        &self,
+        options: AppOptions,
+        change: impl Fn(&ServiceView, &mut Value) -> bool,
+    ) -> Result<(), String> {
         let (view, mut changes) = (self.updater.view(), Vec::new());
-        let skipped = self.updater.state(self.app).skipped;
         for service in services_of(&view, self.app) {
             let mut spec: Value =
                 serde_json::from_str(&service.spec_json).map_err(|error| error.to_string())?;
-            match images.get(image_of(service)) {
-                Some(image) => {
-                    spec["TaskTemplate"]["ContainerSpec"]["Image"] = image.as_str().into();
-                    // A task that has ended for good is never started again with the same spec. An undo takes a counter back.
-                    if skipped.contains(image) {
-                        spec["TaskTemplate"]["ForceUpdate"] = wall_time::now().as_secs().into();
-                    }
-                }
-                // An undo stops the services that it names.
-                None if options.kind == OperationKind::Undo => {}
-                None => continue,
+            if !change(service, &mut spec) {
+                continue;
             }
             changes.push(Order::UpdateService {
                 service: service.id,
@@ -274,8 +387,13 @@ impl Update<'_> {
             .await;
     }
 
-    /// `version`: the one with the data from before.
-    async fn judge(&self, mut watch: Watch, version: Option<u64>) -> Result<(), Failure> {
+    /// `version`: the one with the data from before. `is_counted`: whether the counters have seen all of the new one's time.
+    async fn judge(
+        &self,
+        mut watch: Watch,
+        version: Option<u64>,
+        is_counted: bool,
+    ) -> Result<(), Failure> {
         let (mut views, began) = (self.updater.handle.view.clone(), Instant::now());
         let (newest, before) = (
             self.last_version(),
@@ -297,11 +415,7 @@ impl Update<'_> {
                 }
                 match watch.look(&view, &services, &self.sites(), times) {
                     Some(Verdict::Bad(why)) => {
-                        return Some((
-                            why,
-                            services.iter().any(|one| has_data(one)),
-                            watch.may_have_served(&view, &services),
-                        ));
+                        return Some((why, services.iter().any(|one| has_data(one))));
                     }
                     Some(Verdict::Good) => return None,
                     None => drop(timeout(PACE, views.changed()).await),
@@ -311,38 +425,66 @@ impl Update<'_> {
         let (failure, ()) = tokio::join!(watching, self.tell("Watching the new version"));
         // A user's undo may be under way.
         self.until_idle().await;
-        if failure.is_some() || self.has_any(self.images.keys()) {
+        let state = self.updater.state(self.app);
+        let held_back = self
+            .updater
+            .held_back(&self.updater.view(), self.app, &state);
+        if failure.is_some()
+            || (self.has_any(self.images.keys())
+                && !self.images.values().all(|one| held_back.contains(one)))
+        {
             self.updater
                 .change(self.app, |state| {
                     state.skipped.extend(self.images.values().cloned())
                 })
                 .await;
         }
-        let Some((mut why, has_data, may_have_served)) = failure else {
+        let Some((mut why, has_data)) = failure else {
             return Ok(());
         };
         why.insert_str(0, "With it, ");
         let mut options = AppOptions::default();
-        match version.filter(|_| has_data) {
-            Some(_) if may_have_served => {
-                let app = self.app.to_owned();
-                return Err(Failure::Served { why, app });
-            }
+        match version {
             Some(number) => (options.kind, options.version) = (OperationKind::Undo, number),
             None if has_data => {
                 let former = listed(self.images.keys().map(String::as_str));
                 return Err(Failure::NoSnapshot { why, former });
             }
-            None => {}
+            None => options.no_snapshot = true,
+        }
+        let app = self.app.to_owned();
+        if has_data && self.may_have_served(&watch, is_counted).await {
+            return Err(Failure::Served { why, app });
         }
         self.tell("Going back, because the new version does not work")
             .await;
-        let former = self
-            .images
-            .iter()
-            .map(|(old, new)| (new.clone(), old.clone()));
-        if let Err(error) = self.order(&former.collect(), options).await {
-            return Err(Failure::Stuck(why, error));
+        let going_back = async {
+            // Until it has stopped, the new version may still come to serve somebody.
+            if has_data
+                && (!self.stop(&mut watch).await? || self.may_have_served(&watch, is_counted).await)
+            {
+                return Ok(false);
+            }
+            let former = self
+                .images
+                .iter()
+                .map(|(old, new)| (new.clone(), old.clone()));
+            self.replace(&former.collect(), options)
+                .await
+                .map(|()| true)
+        };
+        let has_gone_back = going_back.await;
+        let mut stopped = self
+            .updater
+            .state(self.app)
+            .trial
+            .unwrap_or_default()
+            .stopped;
+        stopped.retain(|_| has_gone_back != Ok(true));
+        match self.set_stopped(&stopped, false).await.and(has_gone_back) {
+            Ok(true) => {}
+            Ok(false) => return Err(Failure::Served { why, app }),
+            Err(error) => return Err(Failure::Stuck(why, error)),
         }
         // What is still wrong then gets its own alarm.
         let calm = timeout(RETURN_MAX, self.until_calm()).await;
@@ -354,6 +496,41 @@ impl Update<'_> {
             Ok(()) => failure,
             Err(_) => Failure::StillDown(failure.into()),
         })
+    }
+
+    async fn may_have_served(&self, watch: &Watch, is_counted: bool) -> bool {
+        let mut quiet = BTreeSet::new();
+        if is_counted && self.counters.are_zero().await {
+            quiet.clone_from(&self.counters.nodes);
+        }
+        let view = self.updater.view();
+        watch.may_have_served(&view, &services_of(&view, self.app), &quiet)
+    }
+
+    /// Stops the app. Returns whether its tasks have ended in time.
+    async fn stop(&self, watch: &mut Watch) -> Result<bool, String> {
+        let mut views = self.updater.handle.view.clone();
+        let view = views.borrow().clone();
+        let running = services_of(&view, self.app)
+            .into_iter()
+            .filter(|one| !stopped::is_stopped(&one.spec));
+        let names = BTreeSet::from_iter(running.map(|one| one.spec.name.clone()));
+        self.note(|trial| trial.stopped.clone_from(&names)).await;
+        let ending = views.wait_for(|view| {
+            let services = services_of(view, self.app);
+            let are_ended = watch
+                .note(view, &services)
+                .iter()
+                .all(|task| task.report.state.is_terminal());
+            are_ended && services.iter().all(|one| stopped::is_stopped(&one.spec))
+        });
+        let ending = async {
+            Ok(timeout(RETURN_MAX, ending)
+                .await
+                .is_ok_and(|ended| ended.is_ok()))
+        };
+        let ((), has_ended) = tokio::try_join!(self.set_stopped(&names, true), ending)?;
+        Ok(has_ended)
     }
 
     async fn until_calm(&self) {

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     sites::{Answer, SiteState},
-    spec::Extras,
     task::{ServiceId, TaskId, TaskReport, TaskState},
-    view::{ClusterView, ServiceView},
+    view::{ClusterView, ServiceView, TaskView},
 };
 
-use super::has_data;
+use super::{has_data, isolation};
 use crate::monitor::failures;
 
 /// A version is good if its tasks have run for so long.
@@ -35,8 +35,8 @@ pub(super) struct Watch {
     old: BTreeSet<TaskId>,
     /// The sites that did not answer before it.
     silent: BTreeSet<String>,
-    /// The services that have been healthy.
-    started: BTreeSet<ServiceId>,
+    /// The services that have had a container, each with its machine.
+    started: BTreeSet<(ServiceId, NodeId)>,
     /// Whether a part of the time was not watched.
     has_gap: bool,
     steady: Option<(BTreeSet<TaskId>, Duration)>,
@@ -51,7 +51,7 @@ pub(super) fn steady_tasks(
     let mut all = BTreeSet::new();
     for service in services.iter().filter(|one| one.job.is_none()) {
         let good = Vec::from_iter(tasks_of(view, service).filter(|task| {
-            task.state == TaskState::Running
+            (task.state == TaskState::Running && !task.is_unhealthy())
                 || (task.state == TaskState::Complete && task.retry_after.is_none())
         }));
         if (good.len() as u64) < service.desired_tasks {
@@ -75,29 +75,6 @@ fn tasks_of<'a>(
         .filter(|task| service.is_current(task))
 }
 
-/// Whether others than the app's own services can connect to a service.
-fn is_reachable(view: &ClusterView, service: &ServiceView) -> bool {
-    let (spec, stack) = (&service.spec, service.spec.stack());
-    let is_own = |target: &String| {
-        let mut networks = view.networks.values();
-        let network =
-            networks.find(|one| one.spec.name == *target || one.id.to_string() == *target);
-        let label = network.and_then(|one| {
-            one.spec
-                .labels
-                .get(shoal_scheduler::spec::ServiceSpec::STACK_LABEL)
-        });
-        label.map(String::as_str) == stack
-    };
-    !spec.ports().is_empty()
-        || !spec.sites().is_empty()
-        || !spec
-            .task_template
-            .networks
-            .iter()
-            .all(|one| is_own(&one.target))
-}
-
 impl Watch {
     /// Call this just before the update.
     pub(super) fn begin(view: &ClusterView, sites: &[SiteState]) -> Self {
@@ -117,16 +94,40 @@ impl Watch {
         }
     }
 
-    /// Whether the new version may have taken writes of clients. For that, data and a way in must have been up, or the whole app.
-    pub(super) fn may_have_served(&self, view: &ClusterView, services: &[&ServiceView]) -> bool {
-        let mut started = services.iter().filter(|one| self.started.contains(&one.id));
-        let mut lasting = services
+    /// Whether the new version may have taken writes of clients. `quiet`: the machines that have counted no traffic.
+    pub(super) fn may_have_served(
+        &self,
+        view: &ClusterView,
+        services: &[&ServiceView],
+        quiet: &BTreeSet<NodeId>,
+    ) -> bool {
+        let mut started = services
             .iter()
-            .filter(|one| one.job.is_none() && one.desired_tasks > 0);
+            .filter(|one| self.started.iter().any(|(id, _)| *id == one.id));
         self.has_gap
-            || lasting.all(|one| self.started.contains(&one.id))
+            || isolation::shares_data(view, services)
             || (started.clone().any(|one| has_data(one))
-                && started.any(|one| is_reachable(view, one)))
+                && (self.started.iter().any(|(_, node)| !quiet.contains(node))
+                    || started.any(|one| isolation::bypasses_counters(view, services, &one.spec))))
+    }
+
+    /// Notes the tasks since the update, and returns them.
+    pub(super) fn note<'a>(
+        &mut self,
+        view: &'a ClusterView,
+        services: &[&ServiceView],
+    ) -> Vec<&'a TaskView> {
+        let new = Vec::from_iter(view.tasks.values().filter(|task| {
+            services.iter().any(|one| one.id == task.report.service)
+                && !self.old.contains(&task.report.id)
+        }));
+        let started = new.iter().filter(|task| {
+            !task.report.container.is_empty() || task.report.state >= TaskState::Starting
+        });
+        self.started
+            .extend(started.map(|task| (task.report.service, task.node)));
+        self.has_gap |= new.iter().any(|task| !task.node_is_alive);
+        new
     }
 
     /// `now`: the wall time since 1970. `None`: it is too early to say.
@@ -138,17 +139,7 @@ impl Watch {
         [now, elapsed]: [Duration; 2],
     ) -> Option<Verdict> {
         let is_own = |id| services.iter().any(|one| one.id == id);
-        let new = view
-            .tasks
-            .values()
-            .filter(|task| is_own(task.report.service) && !self.old.contains(&task.report.id));
-        let new = Vec::from_iter(new);
-        self.started.extend(
-            new.iter()
-                .filter(|task| task.report.ran_at.is_some())
-                .map(|task| task.report.service),
-        );
-        self.has_gap |= new.iter().any(|task| !task.node_is_alive);
+        let new = self.note(view, services);
         let silent = sites.iter().find(|site| {
             is_own(site.service) && site.answer == Answer::No && !self.silent.contains(&site.url)
         });
@@ -159,12 +150,12 @@ impl Watch {
         if let Some((_, since)) = &self.steady {
             return (elapsed >= *since + STEADY).then_some(Verdict::Good);
         }
-        let starting = new
+        let unsettled = new
             .iter()
             .map(|task| &task.report)
-            .filter(|task| task.state == TaskState::Starting);
+            .filter(|task| task.state == TaskState::Starting || task.is_unhealthy());
         let (unhealthy, hopeful): (Vec<_>, Vec<_>) =
-            starting.partition(|task| task.message.contains(Extras::UNHEALTHY));
+            unsettled.partition(|task| task.is_unhealthy());
         let symptom = unhealthy
             .first()
             .map(|task| format!("{} fails its health check", task.service_name));
@@ -222,13 +213,13 @@ mod tests {
     const DB: u128 = 1;
     const WEB: u128 = 2;
 
-    /// A database with data, and a web server with a port.
+    /// A database with data, and a web server on the network of its machine.
     struct App(ClusterView, Watch);
 
     impl App {
         fn new() -> Self {
-            let db = json!({"Name": "db", "TaskTemplate": {"ContainerSpec": {"Image": "db", "Mounts": [{"Type": "volume", "Source": "data"}]}}});
-            let web = json!({"Name": "web", "EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": 80}]}});
+            let db = json!({"Name": "db", "TaskTemplate": {"Networks": [{"Target": "none"}], "ContainerSpec": {"Image": "db", "Mounts": [{"Type": "volume", "Source": "data"}]}}});
+            let web = json!({"Name": "web", "TaskTemplate": {"Networks": [{"Target": "host"}]}});
             let mut view = shoal_samples::view(
                 "n",
                 &[service(DB, &db.to_string()), service(WEB, &web.to_string())],
@@ -261,9 +252,10 @@ mod tests {
                 .look(&self.0, &services, &[], [Duration::from_secs(seconds); 2])
         }
 
-        fn may_have_served(&self) -> bool {
+        fn may_have_served(&self, was_quiet: bool) -> bool {
+            let quiet = BTreeSet::from_iter(was_quiet.then_some(self.0.this_node));
             self.1
-                .may_have_served(&self.0, &Vec::from_iter(self.0.services.values()))
+                .may_have_served(&self.0, &Vec::from_iter(self.0.services.values()), &quiet)
         }
     }
 
@@ -290,7 +282,6 @@ mod tests {
         assert!(
             matches!(app.at(1_001), Some(Verdict::Bad(why)) if why.starts_with("web does not stay up"))
         );
-        assert!(!app.may_have_served());
     }
 
     #[test]
@@ -304,14 +295,15 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_served_once_the_data_and_a_way_in_have_been_up() {
+    fn a_container_that_was_never_healthy_may_have_served_clients() {
         let mut app = App::new();
-        app.set(WEB, TaskState::Running, 0);
+        app.at(0);
+        assert!(!app.may_have_served(false));
         app.set(DB, TaskState::Failed, 3);
-        assert!(app.at(100).is_some() && !app.may_have_served());
-        app.set(DB, TaskState::Running, 4);
-        app.at(101);
-        app.set(DB, TaskState::Failed, 5);
-        assert!(app.at(102).is_some() && app.may_have_served());
+        app.at(1);
+        assert!(app.may_have_served(false) && !app.may_have_served(true));
+        app.set(WEB, TaskState::Starting, 0);
+        app.at(2);
+        assert!(app.may_have_served(true));
     }
 }
