@@ -11,7 +11,11 @@ use super::{Cluster, Kind, Part, State, packing::Packing};
 
 impl Cluster {
     /// Parts without data, each with its machine, or with `None` if it must wait for room. Placement decides alone about the rest.
-    pub(crate) fn steer(&self, newcomers: &BTreeSet<NodeId>) -> Vec<(&Part, Option<NodeId>)> {
+    /// `newcomers`: `None` if they draw no running app.
+    pub(crate) fn steer(
+        &self,
+        newcomers: Option<&BTreeSet<NodeId>>,
+    ) -> Vec<(&Part, Option<NodeId>)> {
         let plan = self.failover(None);
         let (mut packing, mut steered) = (plan.packing.clone(), Vec::new());
         let mut drawn = Vec::new();
@@ -38,7 +42,9 @@ impl Cluster {
                     }
                     // Newcomers may draw an app if they have room for it. Its other parts follow.
                     _ if leader == Some(part)
-                        && newcomers.iter().all(|node| packing.fits(*node, &drawn)) =>
+                        && newcomers.is_some_and(|all| {
+                            all.iter().all(|node| packing.fits(*node, &drawn))
+                        }) =>
                     {
                         continue;
                     }

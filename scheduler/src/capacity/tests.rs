@@ -130,7 +130,7 @@ fn a_service_follows_its_app_unless_it_has_completed() {
             None,
             [node(1)].into(),
         );
-        assert_eq!(cluster.steer(&BTreeSet::new())[0].1, Some(node(place)));
+        assert_eq!(cluster.steer(None)[0].1, Some(node(place)));
     }
 }
 

@@ -9,7 +9,7 @@ use shoal_scheduler::{
     observed::{Confirmation, Record, Topic},
     order::Order,
     peer::Input,
-    spec::{Availability, NodeSpec},
+    spec::{Availability, NodeSpec, ServiceSpec},
     task::{TaskId, TaskReport},
 };
 use shoal_sim::World;
@@ -116,6 +116,28 @@ fn a_new_node_draws_its_share_and_the_others_keep_the_rest() {
         assert!((3..=6).contains(&drawn), "seed {seed}: {after:?}");
         let kept = before.intersection(&after).count();
         assert_eq!(kept, 24 - drawn, "seed {seed}: {before:?}, {after:?}");
+    }
+}
+
+#[test]
+fn a_new_node_restarts_no_compose_app() {
+    let mut world = World::new(3, Profile::Lan, 0);
+    world.found_with(1);
+    let names = ["a", "b", "c", "d", "e", "f"];
+    for name in names {
+        let mut json: serde_json::Value = serde_json::from_str(&spec(name, 1)).unwrap();
+        json["Labels"] =
+            json!({ServiceSpec::STACK_LABEL: name, ServiceSpec::CONTAINER_NAME_LABEL: ""});
+        world.memory_of.insert(name.to_owned(), 10 << 20);
+        let spec_json = json.to_string();
+        ordered(&mut world, 0, Order::CreateService { spec_json });
+    }
+    let before = names.map(|name| settled(&mut world, name, 1));
+    assert_eq!(world.measure_memory(0), None);
+    world.run_for(SECOND);
+    for machine in [1, 2] {
+        assert_eq!(world.join(machine, 0), None);
+        assert_eq!(names.map(|name| settled(&mut world, name, 1)), before);
     }
 }
 

@@ -11,6 +11,9 @@ use crate::{
     placement::PREFERRED_LABEL,
 };
 
+/// Nodes below this level of features let newcomers draw a running app, which restarts it.
+const STAYING_LEVEL: u32 = 7;
+
 /// Adds preferences to the input for the next plan. All nodes count as refusing a slot that must wait for room.
 pub(super) fn steer(known: &mut Knowledge) {
     known.placing.crowded_out.clear();
@@ -24,8 +27,10 @@ pub(super) fn steer(known: &mut Knowledge) {
         return;
     }
     let cluster = survey::cluster(known, Purpose::Steering);
+    let mut members = known.desired.catalog.roster().values();
+    let has_older = members.any(|node| node.facts.lacks_level(STAYING_LEVEL));
     let input = &mut known.placing.input;
-    for (part, node) in cluster.steer(&input.newcomers) {
+    for (part, node) in cluster.steer(has_older.then_some(&input.newcomers)) {
         for (service, slot) in &part.slots {
             if let Some((node, spec)) = node.zip(input.services.get_mut(service)) {
                 Arc::make_mut(spec)
