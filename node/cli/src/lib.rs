@@ -26,6 +26,7 @@ mod export;
 mod failures;
 mod file;
 mod format;
+mod growth;
 mod help;
 mod import;
 mod inspect;

@@ -138,6 +138,10 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
     if args.zone.is_some() && !args.worker {
         session.out.note("warning: this token makes managers, and a stolen manager controls all zones. For a shop, add --worker")?;
     }
+    if !args.worker {
+        crate::growth::announce(session, None).await?;
+    }
+    crate::growth::announce_spreading(session).await?;
     session.warn(&answer)
 }
 

@@ -273,7 +273,8 @@ impl Known<'_> {
     }
 }
 
-/// How many other machines could keep a copy of a home's data, whether or not they are up. Data always needs one.
+/// How many other machines could keep a copy of a home's data, whether or not they are up. Data needs one, unless the
+/// cluster has no other machine.
 pub fn copies_possible(
     view: &ClusterView,
     spec: &shoal_scheduler::spec::ServiceSpec,
@@ -283,6 +284,7 @@ pub fn copies_possible(
         .nodes
         .values()
         .filter(|node| node.id != home && !node.has_left);
+    let least = usize::from(others.clone().next().is_some());
     let keepers = others.filter(|node| {
         if spec.is_per_zone() {
             node.spec.zone() == view.zone_of(home)
@@ -290,5 +292,5 @@ pub fn copies_possible(
             !node.is_demoted
         }
     });
-    keepers.count().max(1)
+    keepers.count().max(least)
 }

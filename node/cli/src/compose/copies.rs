@@ -288,7 +288,7 @@ impl ProjectCopies {
             }
             if is_excluded && spec.container().mounts.iter().any(Mount::is_local_data) {
                 warnings.push(format!("warning: the volumes of service {name} get no copies, because it is global, is a job, or has `data: move`"));
-            } else if is_manual && is_changed {
+            } else if is_manual && is_changed && cluster.nodes.len() > 1 {
                 let why = if managers.len() < 3 {
                     "that needs three managers"
                 } else {

@@ -237,11 +237,6 @@ async fn entrances(
             )
         }));
     }
-    if tasks.iter().any(|task| task.status.state == "starting") {
-        for line in &mut lines {
-            line.push_str(", once its health check has passed");
-        }
-    }
     Ok(lines)
 }
 
@@ -348,12 +343,21 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             session.out.data(format!("\n{title}:\n{}", align(&lines)))?;
         }
     }
-    print_outlooks(session, waiting)?;
+    // A lone machine's death stops everything, and it has no place for copies.
+    let is_alone = cluster.nodes.len() == 1;
+    if !is_alone {
+        print_outlooks(session, waiting)?;
+    } else if services.iter().any(|one| one.spec.copies().is_some()) {
+        session
+            .out
+            .line("\nIts copies begin when another machine joins.")?;
+    }
+    crate::growth::announce(session, Some(project)).await?;
     if services
         .iter()
         .all(|one| !one.spec.labels.contains_key(COPIES_LABEL) && one.spec.copies().is_none())
     {
-        if !data.is_empty() {
+        if !data.is_empty() && !is_alone {
             session
                 .out
                 .line("Their data has no copies. To change that: shoal compose up -d --copies 2")?;

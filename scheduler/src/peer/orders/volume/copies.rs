@@ -309,7 +309,8 @@ pub(in crate::peer::orders) fn warning(
             )
         });
     };
-    if spec.is_per_zone() {
+    // The copies of a lone machine begin when another one joins.
+    if spec.is_per_zone() || desired.catalog.roster().len() == 1 {
         return None;
     }
     if copies.restore_after.is_some() && others == 1 {

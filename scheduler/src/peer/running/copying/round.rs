@@ -180,13 +180,18 @@ impl Round {
     ) -> (Vec<LastCopy>, Option<String>) {
         let desired = &known.desired;
         // Further copies follow when more machines join.
-        let others = desired
+        let mut others = desired
             .catalog
             .roster()
             .keys()
             .chain(desired.catalog.evicted().keys())
-            .filter(|node| **node != known.me() && desired.may_keep_data(node, slot.0));
-        let wanted = others.take(settings.count).count().max(1);
+            .filter(|node| **node != known.me())
+            .peekable();
+        if others.peek().is_none() {
+            return (self.served, self.trouble);
+        }
+        let keepers = others.filter(|node| desired.may_keep_data(node, slot.0));
+        let wanted = keepers.take(settings.count).count().max(1);
         if self.served.len() < wanted {
             let missing = wanted - self.served.len();
             let keepers = if desired.catalog.per_zone().contains(&slot.0) {
