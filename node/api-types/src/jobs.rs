@@ -5,7 +5,7 @@ use shoal_scheduler::{
     recovery::{Drill, DrillSource},
     spec::{ClusterSpec, FileSpec},
     task::ServiceId,
-    volume::SavedVolume,
+    volume::{MovedVolume, SavedVolume},
 };
 
 use super::repository::Repository;
@@ -189,6 +189,44 @@ pub enum DataJob {
     DiskUse,
     /// Get an image that a service is about to use.
     FetchImage { service: ServiceId, image: String },
+    /// Let the name of an image stand for the version with which an app would go on. Docker Compose knows only that name.
+    NameImage {
+        app: String,
+        /// The service whose credentials the registry gets.
+        service: Option<ServiceId>,
+        image: String,
+    },
+    /// Make room for the volumes of a leaving app that the node with this id has. Answer: a list of `MovedVolume` for its
+    /// [`DataJob::SendVolumes`], and notes for users.
+    ExpectVolumes {
+        from: String,
+        volumes: Vec<MovedVolume>,
+    },
+    /// Copy volumes of a leaving app to the node with this id. Only the last copy is exact, and gets their names.
+    SendVolumes {
+        to: String,
+        volumes: Vec<MovedVolume>,
+        is_last: bool,
+    },
+    /// Leave an app that the cluster no longer runs to Docker Compose, and forget its volumes. Answer: notes for users.
+    GiveBack {
+        app: String,
+        services: Vec<LeavingService>,
+        /// Those that the node has, each with the folder for which it stands.
+        volumes: Vec<(String, Option<String>)>,
+    },
+    /// Do most of the work for the snapshots of the node's data of these services. Answer: why they would fail, or nothing.
+    PrepareSnapshots { services: Vec<String> },
+    /// Begin to count the traffic between these networks of an app and others. Without networks, end that. Answer: 0.
+    CountTraffic {
+        app: String,
+        networks: Vec<shoal_scheduler::task::NetworkId>,
+    },
+    /// Answer: the number of packets since then.
+    CountedTraffic {
+        app: String,
+        networks: Vec<shoal_scheduler::task::NetworkId>,
+    },
     /// Start an app from a throwaway copy, on the node that would take it over. Answer: a [`DrillReport`].
     Drill {
         app: String,
@@ -197,6 +235,18 @@ pub enum DataJob {
         #[serde(default)]
         is_here: bool,
     },
+}
+
+/// What Docker Compose must know of a service to go on with its data.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct LeavingService {
+    /// Its name in the file.
+    pub name: String,
+    pub image: String,
+    /// For each replica: the name of its container, and the path and the volume of each mount that has no name in the file.
+    pub containers: Vec<(String, Vec<(String, String)>)>,
 }
 
 /// What a [`DataJob::Drill`] has found.

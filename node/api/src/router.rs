@@ -150,6 +150,7 @@ fn shoal_routes() -> Router<AgentHandle> {
         .route("/edits", post(projects::watch))
         .route("/notifications/test", post(notifications::test))
         .route("/status", get(status::get))
+        .route("/status/compose", get(status::plain_apps::list))
         .route("/updates", post(updates::routes::check))
         .route("/updates/{id}", post(updates::routes::begin))
         .route("/packages/{id}", post(rounds::add_piece))

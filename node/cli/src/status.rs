@@ -1,7 +1,10 @@
 //! `shoal status`: the cluster on one screen.
 
 use clap::Args;
-use shoal_api_types::objects::{AppStatus, MachineMemory, Status};
+use shoal_api_types::{
+    apps::plain::PlainApp,
+    objects::{AppStatus, MachineMemory, Status},
+};
 use shoal_client::error::CliError;
 use shoal_scheduler::capacity::size_text;
 
@@ -39,6 +42,15 @@ pub(crate) async fn run(session: &mut Session, args: &StatusArgs) -> Result<(), 
         false => session.out.data(screen(&status, session.out.has_colours))?,
     }
     session.out.flush()?;
+    if args.format != "json" && args.zone.zone.is_none() {
+        // Older agents lack the list, and only admins get it.
+        let apps = session
+            .client
+            .get::<Vec<_>>("/shoal/v1/status/compose")
+            .await;
+        session.out.data(offers(&apps.unwrap_or_default()))?;
+    }
+    session.out.flush()?;
     if args.format != "json"
         && args.zone.zone.is_none()
         && let Some(table) = crate::disk_use::table(session).await
@@ -51,6 +63,20 @@ pub(crate) async fn run(session: &mut Session, args: &StatusArgs) -> Result<(), 
     } else {
         Err(CliError::Status(ALARMED))
     }
+}
+
+/// The apps that Docker Compose runs, each with the command that takes it over.
+fn offers(apps: &[PlainApp]) -> String {
+    if apps.is_empty() {
+        return String::new();
+    }
+    let mut lines =
+        vec!["UNDER DOCKER COMPOSE\tMACHINE\tFOLDER\tTO TAKE IT OVER, TYPE THERE".to_owned()];
+    lines.extend(
+        apps.iter()
+            .flat_map(|app| rows(&[&app.name, &app.machine, &app.folder], &[], &app.command)),
+    );
+    format!("\n{}", align(&lines))
 }
 
 /// A row, and one more for each further item of its last column.

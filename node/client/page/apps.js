@@ -6,12 +6,15 @@ import { Files } from "./files.js";
 import { json } from "./server.js";
 import { appLink, appTone, byName, size } from "./words.js";
 
-function Card({ app }) {
+const PLAIN_APPS_EVERY_MS = 15000;
+
+/** `isAlone`: whether the cluster has no other machine that could protect the app. */
+function Card({ app, isAlone }) {
   return html`<section class="card ${appTone(app)}" aria-label="App ${app.Name}">
     <div class="heading"><h3><a href=${appLink(app.Name)}>${app.Name}</a></h3><${State} app=${app} /></div>
     <${Addresses} app=${app} />
     <p class="faint">${[app.Machines.join(", "), app.Running > 0 && app.Memory > 0 && size(app.Memory)].filter(Boolean).join(" · ")}</p>
-    ${app.Protection && html`<p class=${app.IsProtected ? "faint" : "banner warn"}>Protection: ${app.Protection}</p>`}
+    ${app.Protection && html`<p class=${app.IsProtected || isAlone ? "faint" : "banner warn"}>Protection: ${app.Protection}</p>`}
     ${app.Warnings.map((text) => html`<p class="banner warn">${text}</p>`)}
     ${app.Update.Newer.length > 0 && !app.Update.Activity && html`<p><a href=${appLink(app.Name, "Updates")}>There is a newer image</a></p>`}
   </section>`;
@@ -22,11 +25,27 @@ function losses(machine) {
   return machine.IfItDies.length === 0 ? "No app stops." : machine.IfItDies.map((text) => html`<p>${text}</p>`);
 }
 
+/** The apps that Docker Compose runs. They get no button, because only their machine has their files. */
+function PlainApps() {
+  const [apps, setApps] = useState([]);
+  useEffect(() => {
+    const load = () => json("api/shoal/v1/status/compose").then(setApps, () => setApps([]));
+    const timer = setInterval(load, PLAIN_APPS_EVERY_MS);
+    load();
+    return () => clearInterval(timer);
+  }, []);
+  return apps.length > 0 && html`<section class="stack" aria-label="Under Docker Compose">
+    <div class="heading"><h2>Under Docker Compose</h2></div>
+    <dl>${apps.map((app) => html`<dt>${app.Name}</dt><dd>To take it over, type on ${app.Machine} in <code>${app.Folder}</code>: <code>${app.Command}</code></dd>`)}</dl>
+  </section>`;
+}
+
 function Front({ status }) {
   return html`
     ${status.Round.Progress && !status.Round.Failure && html`<p class="banner">${status.Round.Progress}</p>`}
     ${status.Apps.length === 0 && html`<p>The cluster has no apps yet. Choose <a href="#new">New app</a>, and paste a Compose file.</p>`}
-    <div class="cards">${byName(status.Apps).map((app) => html`<${Card} key=${app.Name} app=${app} />`)}</div>
+    <div class="cards">${byName(status.Apps).map((app) => html`<${Card} key=${app.Name} app=${app} isAlone=${status.Machines.length === 1} />`)}</div>
+    <${PlainApps} />
     <section class="stack" aria-label="If a machine dies">
       <div class="heading"><h2>If a machine dies</h2></div>
       <dl>${status.Machines.map((machine) => html`<dt>${machine.Name}</dt><dd>${losses(machine)}</dd>`)}</dl>

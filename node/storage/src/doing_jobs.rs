@@ -10,7 +10,7 @@ use shoal_scheduler::{view::NodeStatus, volume::CopyFailure};
 use super::{
     Shared, backups,
     copies::{self, kept, restoring},
-    disks, files, pinning, returning, snapshots,
+    disks, files, leaving, pinning, returning, snapshots,
     snapshots::restic::Restic,
 };
 
@@ -175,6 +175,35 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
                 shared.own_name(),
                 why.message
             )))?)
+        }
+        DataJob::NameImage {
+            app,
+            service,
+            image,
+        } => json!(leaving::name_image(shared, &app, service, &image).await?),
+        DataJob::ExpectVolumes { from, volumes } => {
+            json!(leaving::expect(shared, &from, volumes).await?)
+        }
+        DataJob::SendVolumes {
+            to,
+            volumes,
+            is_last,
+        } => json!(crate::sending::copy_once(shared, node_id(&to)?, volumes, is_last).await?),
+        DataJob::GiveBack {
+            app,
+            services,
+            volumes,
+        } => json!(leaving::give_back(shared, &app, &services, &volumes).await?),
+        DataJob::PrepareSnapshots { services } => {
+            let prepared = crate::requested_snapshots::prepare(shared, &services).await;
+            json!(prepared.err().map(|failure| failure.reason))
+        }
+        DataJob::CountTraffic { app, networks } => {
+            crate::app_jobs::count_traffic(shared, &app, &networks).await?;
+            json!(0)
+        }
+        DataJob::CountedTraffic { app, networks } => {
+            json!(crate::app_jobs::counted_traffic(shared, &app, &networks).await?)
         }
         DataJob::DiskUse => json!(disk_use(shared).await),
         DataJob::Room => json!(room(shared).await),

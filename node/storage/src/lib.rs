@@ -25,6 +25,7 @@ mod examining;
 mod files;
 pub mod images;
 mod inquiries;
+mod leaving;
 mod locating;
 mod maintenance;
 mod measuring;

@@ -15,7 +15,7 @@ use std::{
 use shoal_membership::NodeId;
 use shoal_runtime::docker::LocalVolume;
 use shoal_scheduler::{
-    peer::VolumeCopy,
+    peer::{Ticket, VolumeCopy},
     volume::{CopyFailure, MovedVolume},
 };
 
@@ -61,16 +61,7 @@ pub(super) async fn copy(
     copy: &VolumeCopy,
     tell_progress: &(impl Fn(u64, u64) + Sync),
 ) -> Result<(), CopyFailure> {
-    let mut sender = Sender {
-        shared,
-        copy,
-        volumes: Vec::new(),
-        done: AtomicU64::new(0),
-    };
-    for volume in &copy.volumes {
-        sender.volumes.push(shared.existing(&volume.name).await?);
-    }
-    sender.check_writers().await?;
+    let sender = Sender::new(shared, copy).await?;
     let earlier = locked(&shared.copied).take();
     let has_used_rsync = copy.is_last
         && earlier
@@ -107,7 +98,46 @@ pub(super) async fn copy(
     Ok(())
 }
 
-impl Sender<'_> {
+/// Makes one pass for volumes that belong to no move. It needs no standby and no earlier pass, so it can follow any interruption.
+pub(super) async fn copy_once(
+    shared: &Shared,
+    to: NodeId,
+    volumes: Vec<MovedVolume>,
+    is_last: bool,
+) -> Result<(), CopyFailure> {
+    let copy = VolumeCopy {
+        // The peer hears nothing of it.
+        ticket: Ticket(0),
+        to,
+        volumes,
+        services: Vec::new(),
+        rate_max: 0,
+        is_last,
+    };
+    let sender = Sender::new(shared, &copy).await?;
+    // This pass changes the partial copies, so a move must compare them in full.
+    locked(&shared.copied).take_if(|earlier| earlier.to == to);
+    sender.offer().await?;
+    match is_last {
+        true => sender.finish(&[]).await,
+        false => sender.send_most().await,
+    }
+}
+
+impl<'a> Sender<'a> {
+    async fn new(shared: &'a Shared, copy: &'a VolumeCopy) -> Result<Self, CopyFailure> {
+        let mut sender = Self {
+            shared,
+            copy,
+            volumes: Vec::new(),
+            done: AtomicU64::new(0),
+        };
+        for volume in &copy.volumes {
+            sender.volumes.push(shared.existing(&volume.name).await?);
+        }
+        sender.check_writers().await.map(|()| sender)
+    }
+
     /// Checks that only tasks write to the volumes, and nobody during the last pass.
     async fn check_writers(&self) -> Result<(), CopyFailure> {
         for volume in &self.volumes {
@@ -202,14 +232,20 @@ impl Sender<'_> {
         CopyFailure::interruption(format!("rsync has sent nothing for {} s", limit.as_secs()))
     }
 
-    /// The passes while the tasks run.
-    async fn catch_up(&self) -> Result<Vec<Arc<Checkpoint>>, CopyFailure> {
+    /// The first pass while the tasks run.
+    async fn send_most(&self) -> Result<(), CopyFailure> {
         for volume in &self.volumes {
             // The next pass sends the files that this one has missed.
             if let Err(RunFailure::Other(failure)) = self.run(volume, Compare::SizeAndTime).await {
                 return Err(failure);
             }
         }
+        Ok(())
+    }
+
+    /// All passes while the tasks run.
+    async fn catch_up(&self) -> Result<Vec<Arc<Checkpoint>>, CopyFailure> {
+        self.send_most().await?;
         let (mut checkpoints, mut passes, mut attempts) = (Vec::new(), 0, 1);
         loop {
             let started = Instant::now();

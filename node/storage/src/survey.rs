@@ -125,7 +125,11 @@ pub(super) async fn here(
     let (started, mut found) = (Instant::now(), Vec::new());
     for volume in volumes {
         let (mark, partial) = (CopyMark::of(&volume.data), volume.labels.get(PARTIAL_LABEL));
-        let service = volume.labels.get(SERVICE_LABEL).or(partial);
+        let service = volume
+            .labels
+            .get(SERVICE_LABEL)
+            .filter(|_| !volume.was_given_back())
+            .or(partial);
         let service = mark.as_ref().map(|mark| &mark.service).or(service).cloned();
         if service.is_none() && !names.contains(&volume.name) {
             continue;

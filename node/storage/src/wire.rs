@@ -216,6 +216,10 @@ impl Request {
                     | DataJob::Revert { .. }
                     | DataJob::Drill { .. }
                     | DataJob::FetchImage { .. }
+                    | DataJob::NameImage { .. }
+                    | DataJob::ExpectVolumes { .. }
+                    | DataJob::SendVolumes { .. }
+                    | DataJob::GiveBack { .. }
                     | DataJob::ListZones { .. }
                     | DataJob::LastBeforeRemoval { .. }
                     | DataJob::StageBackup { .. }

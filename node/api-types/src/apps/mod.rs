@@ -2,6 +2,7 @@
 
 pub mod edit;
 pub mod outdated;
+pub mod plain;
 pub mod project;
 pub mod request;
 pub mod stopped;

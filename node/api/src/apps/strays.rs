@@ -40,6 +40,8 @@ enum Objection {
     Outdated,
     #[error("only Shoal can start this service now: use `shoal compose start` or `up`")]
     NoTask,
+    #[error("Docker Compose runs the app on the same data")]
+    Rival,
 }
 
 enum Verdict<'a> {
@@ -102,9 +104,25 @@ pub(crate) async fn guard(
     next: Next,
 ) -> Response {
     let path = request.uri().path().to_owned();
-    if request.method() == Method::POST
-        && let ["", "containers", name, "start" | "restart"] = Vec::from_iter(path.split('/'))[..]
-        && let Some(all) = handle.engine.strays().await.filter(|all| !all.is_empty())
+    let (&Method::POST, ["", "containers", name, "start" | "restart"]) =
+        (request.method(), &Vec::from_iter(path.split('/'))[..])
+    else {
+        return next.run(request).await;
+    };
+    let refusal = |message| {
+        ApiError::Engine(EngineRefusal {
+            status: 409,
+            message,
+        })
+        .into_response()
+    };
+    if let Some(rival) = handle.engine.rival_of(name).await {
+        return refusal(format!(
+            "can't start container {name}: {}, in container {rival}",
+            Objection::Rival
+        ));
+    }
+    if let Some(all) = handle.engine.strays().await.filter(|all| !all.is_empty())
         && let Some(found) = engine_proxy::ask::<serde_json::Value>(
             &handle,
             Default::default(),
@@ -115,15 +133,10 @@ pub(crate) async fn guard(
     {
         let view = handle.view.borrow().clone();
         if let Verdict::Refuse(why) = judge(&view, stray) {
-            let message = format!(
+            return refusal(format!(
                 "can't start container {} of service {}: {why}",
                 stray.name, stray.launch.service_name
-            );
-            return ApiError::Engine(EngineRefusal {
-                status: 409,
-                message,
-            })
-            .into_response();
+            ));
         }
     }
     next.run(request).await
@@ -166,7 +179,11 @@ pub(crate) async fn run(handle: AgentHandle) {
 /// `ordered`: the strays for whose services a start was ordered, and when.
 async fn settle(handle: &AgentHandle, stray: &Stray, ordered: &mut BTreeMap<String, Instant>) {
     let (view, service) = (handle.view.borrow().clone(), &stray.launch.service_name);
-    let why = match judge(&view, stray) {
+    let rival = handle.engine.rival_of(&stray.container).await;
+    let why = match rival.map_or_else(
+        || judge(&view, stray),
+        |_| Verdict::Refuse(Objection::Rival),
+    ) {
         Verdict::Wait => return handle.engine.bequeath(stray).await,
         Verdict::Start(_) | Verdict::Refuse(Objection::NoTask)
             if ordered.contains_key(&stray.container) =>

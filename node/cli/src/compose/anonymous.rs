@@ -45,7 +45,7 @@ pub(super) fn choose(draft: &mut Draft, deployed: &[Deployed], cluster: &Cluster
         .flat_map(|one| &one.spec.container().mounts)
         .map(|mount| &mount.source);
     rename(draft, |name| {
-        let (first, _) = split(name);
+        let (first, own) = split(name);
         let of_first_slot = |name: &str| name.replace("{{.Task.Slot}}", "1");
         let generation = |other: &String| {
             Some(split(other))
@@ -63,7 +63,7 @@ pub(super) fn choose(draft: &mut Draft, deployed: &[Deployed], cluster: &Cluster
         let chosen = if renews {
             present.max(last).map(|number| number.saturating_add(1))
         } else {
-            present.or(last)
+            present.or(last).or(Some(own))
         };
         match chosen {
             Some(number @ 2..) => format!("{first}.{number}"),

@@ -114,7 +114,7 @@ pub(crate) async fn write_if_missing(session: &mut Session, name: &str) -> Resul
     }
 }
 
-async fn check_out(
+pub(super) async fn check_out(
     session: &mut Session,
     name: &str,
     opened: &shoal_api_types::apps::project::OpenedProject,

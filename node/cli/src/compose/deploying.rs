@@ -98,6 +98,7 @@ impl Deployment<'_> {
         let app = App::ready(session, name).await?;
         app.check_idle()?;
         let planning = self.prepare(session, &app).await?;
+        planning.takeover.check_elsewhere()?;
         let plan = planning
             .plan(session, &self.selected, self.named, &args.recreate)
             .await?;

@@ -1,6 +1,6 @@
 //! `shoal compose down` and `rm`: remove services from the cluster. They never delete a folder, or data that came from one.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
 use shoal_api_types::{apps::stopped, objects::Service};
@@ -12,7 +12,7 @@ use super::{
     Selection,
     anonymous::is_anonymous,
     cluster::{Cluster, Deployed},
-    fresh_start,
+    fresh_start, own_machine,
     project::Project,
     reading::ProjectArgs,
     stopping::{Ending, GraceArgs, Halt, until_stopped, waves},
@@ -24,12 +24,16 @@ use crate::{
     app::{App, UndoArgs},
     plan,
     question::confirm,
+    restoring::is_admin,
     revisions::Revisions,
     session::Session,
     stack::{other_objects, remove_all},
 };
 use shoal_api_types::apps::request::{AppRequest, Change, ObjectKind};
 use shoal_scheduler::{app::OperationKind, order::AppOptions};
+
+/// `down` must not wait long for a machine that is gone, or for a large image.
+const NAMING_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Args, Debug, Default)]
 pub(super) struct DownArgs {
@@ -124,6 +128,16 @@ pub(super) async fn run(
             .out
             .note(&format!("Nothing found in stack: {name}"))?;
     }
+    let own = own_machine::of(project.as_ref(), &services, &cluster);
+    if args.rmi.is_none() {
+        name_images(
+            session,
+            (&name, project.as_ref()),
+            &services,
+            (&cluster, &own),
+        )
+        .await?;
+    }
     remove_services(
         session,
         (&app, request),
@@ -159,33 +173,56 @@ pub(super) async fn run(
     if let Some((which, project)) = args.rmi.as_ref().zip(project.as_ref()) {
         remove_images(session, project, &args.only.services, which == "all").await?;
     }
-    warn_of_moved_data(session, &services, &cluster, args.volumes)
+    warn_of_moved_data(session, &name, &services, (&cluster, &own), args.volumes)
+}
+
+/// Otherwise Docker Compose could start an old program on new data. `own`: the id of the machine with the app's folder.
+async fn name_images(
+    session: &mut Session,
+    (name, project): (&str, Option<&Project>),
+    services: &[Deployed],
+    (cluster, own): (&Cluster, &str),
+) -> Result<(), CliError> {
+    let is_pinned = |one: &Deployed| one.spec.container().image.contains('@');
+    if !services.iter().any(is_pinned) || !is_admin(session).await? {
+        return Ok(());
+    }
+    let naming = own_machine::name_images(session, (name, project), services, own);
+    let why = match tokio::time::timeout(NAMING_TIME_MAX, naming).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "that machine has not got them in time".to_owned(),
+    };
+    session.out.note(&format!(
+        "warning: Docker Compose on {} may start older images: {why}. To go back to it: shoal compose -p {name} leave",
+        cluster.name_of(own)
+    ))
 }
 
 fn warn_of_moved_data(
     session: &mut Session,
+    name: &str,
     services: &[Deployed],
-    cluster: &Cluster,
+    (cluster, own): (&Cluster, &str),
     has_deleted_volumes: bool,
 ) -> Result<(), CliError> {
     let mut told = BTreeSet::new();
     for one in summary::data(services, cluster) {
-        let is_away = !one.mount.read_only
-            && one.home != one.own_node
-            && (one.is_folder || !has_deleted_volumes);
+        let is_away =
+            !one.mount.read_only && one.home != own && (one.is_folder || !has_deleted_volumes);
         if is_away && !one.service.spec.is_one_off() && told.insert(one.title.clone()) {
-            let (there, here) = (cluster.name_of(&one.home), cluster.name_of(&one.own_node));
+            let (there, here) = (cluster.name_of(&one.home), cluster.name_of(own));
             session.out.note(&format!(
-                "warning: the data of {} is on {there}, so Docker Compose on {here} would not have it. To bring it back: \
-                 shoal compose up -d && shoal volume move {} 1 {here}",
-                one.title, one.service.spec.name
+                "warning: the data of {} is on {there}, so Docker Compose on {here} would not have it. To go back to Docker Compose \
+                 with all data: shoal compose -p {name} leave",
+                one.title
             ))?;
         }
     }
     Ok(())
 }
 
-fn removal_of(services: &[Deployed]) -> AppRequest {
+pub(super) fn removal_of(services: &[Deployed]) -> AppRequest {
     let mut options = AppOptions::of(OperationKind::Down);
     options.no_snapshot = true;
     AppRequest {
@@ -198,7 +235,7 @@ fn removal_of(services: &[Deployed]) -> AppRequest {
     }
 }
 
-async fn remove_services(
+pub(super) async fn remove_services(
     session: &mut Session,
     (app, request): (&App, AppRequest),
     services: &[Deployed],

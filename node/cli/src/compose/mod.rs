@@ -23,11 +23,13 @@ mod fresh_start;
 mod health;
 mod homes;
 mod images;
+mod leave;
 mod listing;
 mod logs;
 mod mirror;
 mod one_off;
 mod other_apps;
+mod own_machine;
 mod planning;
 mod project;
 mod ps;
@@ -75,6 +77,8 @@ enum ComposeCommand {
     Up(up::UpArgs),
     /// Remove the app's services and networks; its data stays
     Down(down::DownArgs),
+    /// Bring the app's data and images to the machine with its folder, and remove it from Shoal; `docker compose up -d` then goes on with it
+    Leave(leave::LeaveArgs),
     /// Create or update services, without starting them
     Create(up::CreateArgs),
     /// Set the number of replicas of services, until the next `up`
@@ -185,6 +189,7 @@ pub(super) async fn run(session: &mut Session, args: ComposeArgs) -> Result<(), 
     match args.command {
         ComposeCommand::Up(args) => up::run(session, project, args).await,
         ComposeCommand::Down(args) => down::run(session, project, args).await,
+        ComposeCommand::Leave(args) => leave::run(session, project, &args).await,
         ComposeCommand::Create(args) => up::create(session, project, args).await,
         ComposeCommand::Scale(args) => up::scale(session, project, args).await,
         ComposeCommand::Run(args) => run::run(session, project, args).await,

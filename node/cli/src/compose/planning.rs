@@ -69,12 +69,25 @@ impl<'a> Planning<'a> {
         copies: ProjectCopies,
     ) -> Result<Self, CliError> {
         let cluster = Cluster::fetch(&session.client).await?;
+        let deployed = Deployed::named(session, project.name(), &[]).await?;
+        let stored_on = project.files.borrow().node.clone();
+        let homes = cluster
+            .homes
+            .iter()
+            .filter(|home| project.has_service(&home.service));
+        let folders = Vec::from_iter(deployed.iter().flat_map(|one| one.spec.extras().folders));
+        let machines = homes
+            .map(|home| home.node_id.as_str())
+            .chain(folders.iter().map(|folder| folder.node.as_str()))
+            .chain([stored_on.as_str()]);
+        let takeover = Takeover::find(session, project.name()).await;
+        let takeover = takeover.and_on(session, &cluster, machines).await;
         Ok(Self {
             project,
             is_on_node: cluster.is_local,
             cluster: cluster.seen_from(project),
-            deployed: Deployed::named(session, project.name(), &[]).await?,
-            takeover: Takeover::find(session, project.name()).await,
+            deployed,
+            takeover,
             copies,
         })
     }

@@ -93,6 +93,13 @@ impl Project {
         self.loaded.origins.contains_key(service) || self.loaded.inactive.contains_key(service)
     }
 
+    /// The same for the name that a service has in the cluster.
+    pub(super) fn has_service(&self, full_name: &str) -> bool {
+        let rest = full_name.strip_prefix(self.name());
+        rest.and_then(|rest| rest.strip_prefix('_'))
+            .is_some_and(|name| self.has(name))
+    }
+
     /// The named services, perhaps with those that they need. Without names, all active services.
     pub(super) fn selected(&self, names: &[String], with_dependencies: bool) -> BTreeSet<&str> {
         let origins = &self.loaded.origins;

@@ -1,4 +1,4 @@
-//! Takes an app over from Docker Compose on this machine.
+//! Takes an app over from Docker Compose on this machine, and refuses to deploy one that Compose runs on another.
 //!
 //! The app's operation stops Compose's containers: see `node/runtime/src/docker/taking_over.rs`.
 
@@ -6,18 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use shoal_api_types::apps::PROJECT_LABEL;
 use shoal_api_types::{
-    apps::{PARKED_ENDING, SERVICE_LABEL},
-    objects::{Container, Network, spec},
+    apps::{
+        PARKED_ENDING, SERVICE_LABEL,
+        plain::{self, PlainApp},
+    },
+    objects::{Container, Containers, Network, spec},
 };
 use shoal_client::{
     error::CliError,
     query::{Filters, Target},
 };
-use shoal_compose::ANONYMOUS_LABEL;
+use shoal_compose::{ANONYMOUS_LABEL, is_anonymous_volume};
 use shoal_scheduler::spec::{Mount, NetworkSpec};
 
 use super::{
-    cluster::Deployed,
+    anonymous,
+    cluster::{Cluster, Deployed},
     draft::{Draft, MOUNTS},
 };
 use crate::{StackPlan, format::words::harmless, session::Session};
@@ -26,6 +30,8 @@ use crate::{StackPlan, format::words::harmless, session::Session};
 pub(super) struct Takeover {
     /// The newest come first. They depend on the older ones.
     containers: Vec<Container>,
+    /// Those on the app's other machines, if somebody has asked for them.
+    elsewhere: Vec<Container>,
     of_project: Filters,
 }
 
@@ -38,6 +44,10 @@ fn runs(container: &Container) -> bool {
         container.state.as_str(),
         "running" | "restarting" | "paused"
     )
+}
+
+fn is_of_compose(container: &Container) -> bool {
+    plain::is_of_compose(|name| container.labels.contains_key(name))
 }
 
 fn name_of(container: &Container) -> String {
@@ -57,27 +67,67 @@ impl Takeover {
             )
             .await;
         let mut containers: Vec<Container> = listed.unwrap_or_default();
-        // Tasks inherit the project's label from images that Compose has built.
-        containers.retain(|one| {
-            one.labels.contains_key("com.docker.compose.config-hash")
-                && !one.labels.contains_key("com.docker.swarm.task.id")
-        });
+        containers.retain(is_of_compose);
         Self {
             containers,
+            elsewhere: Vec::new(),
             of_project,
         }
+    }
+
+    /// Also finds the containers on the machines with these ids, as far as they answer. `cluster.me` must be the agent's.
+    pub(super) async fn and_on<'a>(
+        mut self,
+        session: &Session,
+        cluster: &Cluster,
+        nodes: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let others = nodes.into_iter().filter(|id| *id != cluster.me);
+        let names = BTreeSet::from_iter(
+            others.filter_map(|id| Some(&cluster.node(id)?.description.hostname)),
+        );
+        if !names.is_empty() {
+            let target = Target::new("/shoal/v1/containers").with("all", true);
+            // Without an answer, the machines still start no task beside Docker Compose.
+            let listed = session
+                .client
+                .get::<Containers>(target.filtered(&self.of_project))
+                .await;
+            self.elsewhere = listed.unwrap_or_default().containers;
+            self.elsewhere
+                .retain(|one| is_of_compose(one) && names.contains(&one.node));
+        }
+        self
+    }
+
+    /// Whether Docker Compose runs the project on the agent's machine, or on the others that were asked.
+    pub(super) fn runs(&self, is_here: bool) -> bool {
+        let all = if is_here {
+            &self.containers
+        } else {
+            &self.elsewhere
+        };
+        all.iter().any(runs)
+    }
+
+    /// Fails if Docker Compose runs the project on another of its machines. Only there can the user see what would be taken over.
+    pub(super) fn check_elsewhere(&self) -> Result<(), CliError> {
+        let mut running = self.elsewhere.iter().filter(|one| runs(one));
+        let app = running.find_map(|one| PlainApp::of(one, &one.node));
+        app.map_or(Ok(()), |PlainApp { name, machine, folder, command, .. }| {
+            Err(CliError::failed(harmless(&format!(
+                "nothing was changed, because Docker Compose runs {name} on {machine}. To take it over, type on {machine} in {folder}: {command}"
+            ))))
+        })
     }
 
     /// Says which containers would be stopped. `None`: none runs.
     pub(super) fn announcement(&self) -> Option<String> {
         let running = Vec::from_iter(self.containers.iter().filter(|one| runs(one)));
-        let folder = harmless(label(
-            running.first()?,
-            "com.docker.compose.project.working_dir",
-        ));
+        let folder = harmless(label(running.first()?, plain::FOLDER_LABEL));
         let names = Vec::from_iter(running.into_iter().map(name_of)).join(", ");
         Some(format!(
-            "Docker Compose runs this project from {folder}: {names}. Taking it over stops these containers, and continues with their data. After that, use `docker compose up` only after `shoal compose down`."
+            "Docker Compose runs this project from {folder}: {names}. Taking it over stops these containers, and continues with their data. After that, use `docker compose up` only after `shoal compose leave`."
         ))
     }
 
@@ -92,16 +142,21 @@ impl Takeover {
             let now = now.filter(|one| {
                 one.volume_labels().contains_key(ANONYMOUS_LABEL) && !one.source.contains("{{")
             });
-            let containers = self.containers.iter().filter(|one| {
+            let containers = self.containers.iter().chain(&self.elsewhere).filter(|one| {
                 label(one, SERVICE_LABEL) == draft.name
-                    && label(one, "com.docker.compose.oneoff") != "True"
+                    && label(one, plain::ONE_OFF_LABEL) != "True"
             });
             let before = containers
                 .flat_map(|one| &one.mounts)
                 .map(|one| (one.destination.as_str(), one.name.as_str()));
+            let service = draft.spec().name;
+            // `leave` gives Compose the volumes that Shoal has named.
+            let is_unnamed = |name: &str| {
+                name.len() == 64 || is_anonymous_volume(&service, anonymous::split(name).0)
+            };
             let known = now
                 .map(|one| (one.target.as_str(), one.source.as_str()))
-                .chain(before.filter(|(_, name)| name.len() == 64));
+                .chain(before.filter(|(_, name)| is_unnamed(name)));
             for mount in draft.spec().task_template.container_spec.mounts {
                 if mount.volume_labels().contains_key(ANONYMOUS_LABEL)
                     && !mount.source.contains("{{")

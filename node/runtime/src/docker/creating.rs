@@ -246,6 +246,8 @@ impl Watcher {
         networks: &[LocalNetwork],
     ) -> Result<String, EngineError> {
         let image = self.image(docker).await?;
+        // Data that has returned must not replace a folder under Docker Compose.
+        self.check_rivals(docker).await?;
         self.create_folders(docker).await?;
         self.volumes(docker, made).await?;
         let mut body = made.body.clone();
@@ -426,8 +428,11 @@ impl Watcher {
         let started = {
             let _permit = self.shared.starts.acquire().await;
             let options = None::<StartContainerOptions>;
-            let started = docker.start_container(container, options).await;
-            started.map_err(|error| EngineError::of(&error))
+            let start = docker.start_container(container, options);
+            match self.check_rivals(docker).await {
+                Ok(()) => start.await.map_err(|error| EngineError::of(&error)),
+                refused => refused,
+            }
         };
         let Err(trouble) = started else {
             return Ok(true);

@@ -111,10 +111,11 @@ impl Watcher {
         }
     }
 
-    /// Keeps a slot halted after a reboot or a lost lease. A user's order to start it changes its template.
+    /// Keeps a slot halted after a reboot, a lost lease or an update. A user's order to start it changes its template.
     pub(super) fn inherit_halt(&self, last: &Assignment) {
         if self.shared.ends.is_halted(last.task)
-            && (last.template, last.moves) == (self.launch.template, self.launch.moves)
+            && last.moves == self.launch.moves
+            && (last.template == self.launch.template || self.launch.spec.is_update_of(&last.spec))
         {
             self.shared.ends.set_halted(self.task(), true);
             self.shared
@@ -122,16 +123,24 @@ impl Watcher {
         }
     }
 
-    /// Kills a container that another program has started on other data than its own. Its successor is refused, with advice.
+    /// Kills a container that another program has started on other data than its own, or beside Docker Compose.
+    /// Its successor is refused, with advice.
     pub(super) async fn check_start_by_hand(&self, container: &str, change: &Change) {
         let (spec, told) = (&self.launch.spec, self.told.as_ref().and_then(Change::live));
         let is_restart = told
             .zip(change.live())
             .is_some_and(|(before, now)| !before.container.is_empty() && before.pid != now.pid);
+        let engine = EngineClient(Some(self.shared.clone()));
+        if is_restart
+            && change.live().is_some_and(|now| now.pid != 0)
+            && let Some(rival) = engine.rival_of(container).await
+            && engine.crash(container).await.is_ok()
+        {
+            return tracing::warn!(service = %spec.name, "killed a container that another program has started: Docker Compose runs {rival} on the same data");
+        }
         if !is_restart || spec.copies().is_none() {
             return;
         }
-        let engine = EngineClient(Some(self.shared.clone()));
         for mount in spec
             .container()
             .mounts

@@ -38,14 +38,10 @@ volumes: {files: }",
             .contains("/srv/notes/data on m1 is outdated")
     );
     let said = app.on(1, "c down").err;
-    assert!(!said.contains("move notes_backup"), "{said}");
+    assert!(said.contains("shoal compose -p notes leave"), "{said}");
     app.on(1, "c -p renamed up -d")
         .refused(&["/srv/notes/data is outdated", "on m2"]);
-    app.sh(said
-        .lines()
-        .find_map(|line| line.split_once("To bring it back: "))
-        .unwrap()
-        .1);
+    app.sh("c up -d; shoal volume move notes_writer 1 m1");
     app.soon(nodes, "3 m1 Up");
     assert_eq!(
         app.sh("cat data/sub/log; find . -name '*.replaced-*'"),

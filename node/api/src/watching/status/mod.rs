@@ -4,6 +4,7 @@
 mod apps;
 mod folders;
 mod losses;
+pub(crate) mod plain_apps;
 mod zone;
 
 use std::collections::BTreeMap;

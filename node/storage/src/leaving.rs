@@ -1,0 +1,253 @@
+//! The jobs of the machine to which an app goes when it leaves Shoal: see `node/cli/src/compose/leave.rs`.
+//!
+//! Each job can be repeated, and none deletes data.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use shoal_api_types::jobs::LeavingService;
+use shoal_runtime::docker::{CopyMark, ImageName, LocalVolume};
+use shoal_scheduler::{
+    order::Order,
+    spec::{Folder, ServiceSpec, namespace},
+    task::ServiceId,
+    volume::{CopyFailure, MovedVolume, name_on_engine},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{Shared, files, receiving::has_only_outdated_files, reservation::Reservation};
+
+const PACE: Duration = Duration::from_millis(50);
+/// How long this node may take to hear of an order, and to carry it out.
+const NEWS_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// Gives an image's name to the version that `shoal compose up` would choose. So a newer one that the user has pulled keeps it.
+pub(super) async fn name_image(
+    shared: &Shared,
+    app: &str,
+    service: Option<ServiceId>,
+    image: &str,
+) -> Result<(), CopyFailure> {
+    let resolved = shared
+        .images
+        .resolve_for(Some(app), image, namespace::of(app))
+        .await;
+    let Some((resolved, engine)) = resolved.zip(shared.engine.images()) else {
+        return Ok(());
+    };
+    let pinned = format!("{image}@{}", resolved.digest);
+    let [named, wanted] =
+        [engine.image(image).await, engine.image(&pinned).await].map(|found| Some(found.ok()??.id));
+    if named.is_some() && named == wanted {
+        return Ok(());
+    }
+    // Without a service, the registry gets no credentials.
+    let named = shared
+        .engine
+        .fetch_and_tag(service.unwrap_or(ServiceId(0)), &pinned)
+        .await;
+    named.map_err(|refusal| shared.engine_failure(refusal))
+}
+
+/// Makes sure that arriving data may replace these volumes. Files that are no unchanged copy are set aside.
+pub(super) async fn expect(
+    shared: &Shared,
+    from: &str,
+    mut volumes: Vec<MovedVolume>,
+) -> Result<(Vec<MovedVolume>, Vec<String>), CopyFailure> {
+    let (mut notes, me) = (Vec::new(), shared.own_name());
+    let names = Vec::from_iter(volumes.iter().map(|one| one.name.clone()));
+    let _reserved = Reservation::of(shared, &names, NEWS_TIME_MAX).await?;
+    let engine_failure = |refusal| shared.engine_failure(refusal);
+    for MovedVolume {
+        name,
+        first_used_at,
+        ..
+    } in &mut volumes
+    {
+        let Some(found) = shared.engine.volume(name).await.map_err(engine_failure)? else {
+            continue;
+        };
+        let failure = |error| shared.file_failure(name, &error);
+        // A crash may have come in the middle of `set_aside`.
+        fs::create_dir_all(&found.data).map_err(failure)?;
+        if files::is_empty(&found.data).map_err(failure)? || has_only_outdated_files(&found).await {
+            continue;
+        }
+        let usage = files::usage(&found.data, Duration::MAX)
+            .await
+            .map_err(failure)?;
+        let copy = CopyMark::of(&found.data).filter(|mark| {
+            mark.sent_by.as_deref().is_none_or(|sender| sender == from)
+                && CopyMark::is_newer_than(&found.data, usage.changed_at)
+        });
+        if let Some(mark) = copy {
+            *first_used_at = mark.first_used_at;
+            continue;
+        }
+        let users = shared.engine.users_of(name).await.map_err(engine_failure)?;
+        if is_home_of(shared, name) || !users.is_empty() {
+            return Err(CopyFailure::lasting(format!(
+                "{me} has a volume {name} that is in use"
+            )));
+        }
+        let kept = files::blocking(move || set_aside(&found))
+            .await
+            .map_err(failure)?;
+        notes.push(format!(
+            "volume {name} had other files on {me}. They are kept in {}",
+            kept.display()
+        ));
+    }
+    Ok((volumes, notes))
+}
+
+/// Moves the files of a volume into a folder beside those of the engine's volumes, and returns that folder.
+fn set_aside(volume: &LocalVolume) -> io::Result<PathBuf> {
+    // The engine takes any folder among its volumes for a volume, and deletes the files beside `_data` with the volume.
+    let top = volume
+        .data
+        .ancestors()
+        .nth(3)
+        .ok_or(io::ErrorKind::NotFound)?;
+    let kept = (1..u32::MAX)
+        .map(|number| top.join(format!("{}.replaced-{number}", volume.name)))
+        .find(|path| !path.exists())
+        .ok_or(io::ErrorKind::AlreadyExists)?;
+    fs::rename(&volume.data, &kept)?;
+    fs::create_dir(&volume.data)?;
+    File::open(top)?.sync_all().map(|()| kept)
+}
+
+/// Whether the cluster knows a volume of this node as the data of a slot, also of a removed one.
+fn is_home_of(shared: &Shared, volume: &str) -> bool {
+    let (data, me, name) = (shared.data.borrow().clone(), shared.me(), shared.own_name());
+    data.volumes.iter().any(|one| {
+        one.node == me
+            && name_on_engine(&one.name, &one.service, &one.slot.to_string(), &name) == volume
+    })
+}
+
+/// `trouble`: what is wrong if the condition never holds.
+async fn until<F: Future<Output = bool>>(
+    trouble: String,
+    holds: impl Fn() -> F,
+) -> Result<(), CopyFailure> {
+    let began = Instant::now();
+    while !holds().await {
+        if began.elapsed() > NEWS_TIME_MAX {
+            return Err(CopyFailure::interruption(trouble));
+        }
+        sleep(PACE).await;
+    }
+    Ok(())
+}
+
+/// Leaves an app to Docker Compose. Returns notes for users.
+pub(super) async fn give_back(
+    shared: &Shared,
+    app: &str,
+    services: &[LeavingService],
+    volumes: &[(String, Option<String>)],
+) -> Result<Vec<String>, CopyFailure> {
+    let (me, mut notes) = (shared.own_name(), Vec::new());
+    let engine_failure = |refusal| shared.engine_failure(refusal);
+    until(format!("{me} still has tasks of {app}"), || async move {
+        let view = shared.view.borrow().clone();
+        view.services
+            .values()
+            .all(|one| one.spec.stack() != Some(app))
+            && matches!(shared.engine.has_containers_of(app).await, Ok(false))
+    })
+    .await?;
+    let is_running = shared
+        .engine
+        .runs_under_compose(app)
+        .await
+        .map_err(engine_failure)?;
+    let mut anchors = Vec::new();
+    // After an interruption, only this machine may know that the data of a folder has arrived.
+    let of_app = format!("{}={app}", ServiceSpec::STACK_LABEL);
+    let own = shared
+        .engine
+        .volumes(Some(("label", &of_app)))
+        .await
+        .map_err(engine_failure)?;
+    let further = own.into_iter().filter(|one| {
+        one.labels.contains_key(Folder::PATH_LABEL)
+            && volumes.iter().all(|(name, _)| *name != one.name)
+            && CopyMark::of(&one.data).is_some_and(|mark| mark.sent_by.is_some())
+    });
+    let volumes = &[
+        volumes,
+        &Vec::from_iter(further.map(|one| (one.name, None))),
+    ]
+    .concat();
+    for (name, path) in volumes {
+        // Volumes with a driver's options have no data of their own.
+        let found = match shared.engine.volume(name).await {
+            Err(refusal) if refusal.status == 400 => None,
+            found => found.map_err(engine_failure)?,
+        };
+        let Some(found) = found else { continue };
+        let labelled = found.labels.get(Folder::PATH_LABEL);
+        let folder = labelled.map(|label| PathBuf::from(path.as_ref().unwrap_or(label)));
+        if is_running
+            && folder
+                .as_deref()
+                .is_some_and(|folder| found.has_arrived(folder))
+        {
+            return Err(CopyFailure::lasting(format!(
+                "Docker Compose runs {app} on {me} without the data in volume {name}. Stop it first: docker compose stop"
+            )));
+        }
+        anchors.extend(folder.as_ref().map(|_| name));
+        let replaced = files::blocking(move || found.give_back(folder.as_deref())).await;
+        let replaced = replaced.map_err(|error| shared.file_failure(name, &error))?;
+        notes.extend(
+            replaced
+                .as_deref()
+                .map(Path::display)
+                .map(|kept| format!("the outdated files of a folder on {me} are kept in {kept}")),
+        );
+    }
+    for service in services.iter().filter(|_| !is_running) {
+        let mut service = service.clone();
+        // `name_image` has given the version this name, unless the file has a digest.
+        if ImageName::of(&service.image).digest.is_some()
+            && let Some(engine) = shared.engine.images()
+            && let Ok(Some(found)) = engine.image(&service.image).await
+        {
+            service.image = found.name;
+        }
+        shared
+            .engine
+            .give_back(app, &service)
+            .await
+            .map_err(engine_failure)?;
+    }
+    for name in anchors {
+        shared
+            .engine
+            .remove_volume(name)
+            .await
+            .map_err(engine_failure)?;
+    }
+    // One at a time, because volumes share the entry of their slot.
+    for (name, _) in volumes.iter().filter(|(name, _)| is_home_of(shared, name)) {
+        (shared.order)(Order::ForgetVolume {
+            node: shared.me(),
+            volume: name.clone(),
+        });
+        until(
+            format!("the cluster does not forget volume {name} on {me}"),
+            || async move { !is_home_of(shared, name) },
+        )
+        .await?;
+    }
+    Ok(notes)
+}
