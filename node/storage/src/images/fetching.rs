@@ -20,9 +20,9 @@ use super::zones;
 use super::{
     cache::Cache,
     layers::{Transfer, part_of},
-    origins::{Origin, Origins},
+    origins::Origins,
     pruning::Fetched,
-    wire::{self, Description, Found, Refusal, Request},
+    wire::{self, Description, Found, Origin, Refusal, Request},
 };
 use crate::calls::Calls;
 

@@ -20,7 +20,7 @@ mod zones;
 mod zstd;
 
 pub use fetching::ImageFetcher;
-pub use origins::Origin;
 pub use resolving::{Provenance, Resolved};
 pub use serving::ImageServer;
+pub use wire::Origin;
 pub(crate) use zones::may_run;

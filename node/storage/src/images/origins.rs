@@ -5,33 +5,15 @@
 use std::{fs, path::PathBuf, sync::Mutex, time::Duration};
 
 use futures_util::StreamExt;
-use serde::{Deserialize, Serialize};
 use shoal_host::replace::replace;
 use shoal_runtime::docker::{EngineClient, EngineImages, ImageName, LocalImage};
 
-use super::wire::Found;
+use super::wire::{Found, Origin};
 use crate::locked;
 
 /// Above this, the oldest records are dropped. Machines have far fewer images.
 const RECORDS_MAX: usize = 1_024;
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
-
-/// How an image has come to a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Origin {
-    /// It was pulled from a registry, or pushed to one.
-    Pulled,
-    /// It was built.
-    Built,
-    /// It was loaded or imported from an archive.
-    Loaded,
-    /// Another node has sent it.
-    Fetched {
-        /// Whether it is known to be from a registry.
-        was_pulled: bool,
-    },
-}
 
 impl Origin {
     fn of_event(action: &str) -> Option<Self> {

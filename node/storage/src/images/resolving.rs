@@ -9,8 +9,8 @@ use shoal_scheduler::{
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    ImageServer, Origin,
-    wire::{self, Found},
+    ImageServer,
+    wire::{self, Found, Origin},
 };
 
 /// The version of an image.

@@ -15,7 +15,6 @@ use shoal_runtime::docker::ImageName;
 use shoal_scheduler::view::{NodeStatus, harmless};
 use tokio::time::timeout;
 
-use super::Origin;
 use crate::{calls, calls::Calls};
 
 /// First byte of the header of a stream about images.
@@ -63,6 +62,23 @@ impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
         Self::Failed(error.to_string())
     }
+}
+
+/// How an image has come to a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Origin {
+    /// It was pulled from a registry, or pushed to one.
+    Pulled,
+    /// It was built.
+    Built,
+    /// It was loaded or imported from an archive.
+    Loaded,
+    /// Another node has sent it.
+    Fetched {
+        /// Whether it is known to be from a registry.
+        was_pulled: bool,
+    },
 }
 
 /// An image that a node has.

@@ -102,7 +102,7 @@ pub(crate) async fn remove_abandoned(shared: &Shared) {
 async fn remove_if_abandoned(shared: &Shared, name: &str) -> Result<(), CopyFailure> {
     let (note, slot, apps) = (
         note_of(shared, name)?,
-        crate::standbys::slot_of(name),
+        name.rsplit('/').next().unwrap_or(name),
         shared.apps(),
     );
     let Ok(volumes) = serde_json::from_slice::<Vec<String>>(&fs::read(&note).unwrap_or_default())

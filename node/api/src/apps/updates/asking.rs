@@ -204,6 +204,10 @@ impl Asking<'_> {
                 return Answer::Unchecked("it was built on one of your machines");
             }
             Some(Origin::Loaded) => return Answer::Unchecked("it was loaded from an archive"),
+            // Docker Hub's official images are for several platforms, so an engine that has one can tell.
+            None if !image.contains('/') && !provenance.architectures.is_empty() => {
+                return Answer::Unchecked("no machine has pulled it from a registry");
+            }
             _ => {}
         }
         let (engine, host, tagged) = (
