@@ -105,6 +105,10 @@ pub(crate) async fn run(session: &mut Session, command: TokenCommand) -> Result<
 }
 
 async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError> {
+    if !args.worker {
+        crate::growth::announce(session, None).await?;
+    }
+    crate::growth::announce_spreading(session).await?;
     // In the API, 0 means that the token does not expire.
     let target = Target::new(PATH)
         .with("ttl", args.ttl.0.map_or(0, |span| span.as_secs()))
@@ -138,10 +142,6 @@ async fn create(session: &mut Session, args: CreateArgs) -> Result<(), CliError>
     if args.zone.is_some() && !args.worker {
         session.out.note("warning: this token makes managers, and a stolen manager controls all zones. For a shop, add --worker")?;
     }
-    if !args.worker {
-        crate::growth::announce(session, None).await?;
-    }
-    crate::growth::announce_spreading(session).await?;
     session.warn(&answer)
 }
 

@@ -50,7 +50,8 @@ fn only_the_token_is_printed_to_stdout() {
     t3        2 hours ago      expired         0         any       yes
     ");
     assert_eq!(fake.run(&["token", "rm", "t1"]).stdout, "t1\n");
-    let seen: Vec<String> = fake.seen().into_iter().map(|(line, _)| line).collect();
+    let seen = fake.seen().into_iter().map(|(line, _)| line);
+    let seen = Vec::from_iter(seen.filter(|line| !line.starts_with("GET")));
     assert_eq!(seen[0], "POST /shoal/v1/tokens?ttl=3600&uses=1");
     assert_eq!(
         seen[1],
