@@ -16,7 +16,7 @@ use super::{
     project::Project,
     stopping::{self, GraceArgs},
     storing::{self, Store},
-    travelling,
+    takeover, travelling,
     waiting::wait_for,
 };
 use crate::{
@@ -142,6 +142,9 @@ impl Deployment<'_> {
                 .filter(|one| changes.replaces(one.id())),
         );
         let mut request = changes.request(session, args.write).await?;
+        if planning.takeover.runs(true) {
+            takeover::spread_images(session, &planning.cluster, &request.changes).await?;
+        }
         request.options = self.options(session, &planning, &plan, &store).await?;
         let (halt, began) = (
             stopping::Halt::of(session, [replaced], args.grace.ending()).await?,

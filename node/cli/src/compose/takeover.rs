@@ -4,12 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::join_all;
 pub(super) use shoal_api_types::apps::PROJECT_LABEL;
 use shoal_api_types::{
     apps::{
         PARKED_ENDING, SERVICE_LABEL,
         plain::{self, PlainApp},
+        request::Change,
     },
+    jobs::DataJob,
     objects::{Container, Containers, Network, spec},
 };
 use shoal_client::{
@@ -17,14 +20,20 @@ use shoal_client::{
     query::{Filters, Target},
 };
 use shoal_compose::{ANONYMOUS_LABEL, is_anonymous_volume};
-use shoal_scheduler::spec::{Mount, NetworkSpec};
+use shoal_scheduler::{
+    spec::{Mount, NetworkSpec},
+    task::ServiceId,
+};
 
 use super::{
     anonymous,
     cluster::{Cluster, Deployed},
     draft::{Draft, MOUNTS},
 };
-use crate::{StackPlan, format::words::harmless, session::Session};
+use crate::{StackPlan, format::words::harmless, restoring::job, session::Session};
+
+/// In a larger cluster, only the machine that gets a task fetches its image.
+const FETCHING_MAX: usize = 8;
 
 /// What Docker Compose has of a project on the agent's machine.
 pub(super) struct Takeover {
@@ -52,6 +61,45 @@ fn is_of_compose(container: &Container) -> bool {
 
 fn name_of(container: &Container) -> String {
     harmless(container.name())
+}
+
+/// An app without data may start on any machine. Its images go there first, so that the outage does not include that.
+pub(super) async fn spread_images(
+    session: &mut Session,
+    cluster: &Cluster,
+    changes: &[Change],
+) -> Result<(), CliError> {
+    let specs = Vec::from_iter(changes.iter().filter_map(|change| match change {
+        Change::Put { spec, .. } => Some(spec::of_service(spec)),
+        Change::Remove { .. } => None,
+    }));
+    if !(2..=FETCHING_MAX).contains(&cluster.nodes.len())
+        || specs.iter().any(|spec| spec.first_home().is_some())
+    {
+        return Ok(());
+    }
+    let others = cluster
+        .nodes
+        .iter()
+        .filter(|node| node.id != cluster.me && node.status.state == "ready");
+    let wanted = BTreeSet::from_iter(others.flat_map(|node| {
+        let suitable = specs.iter().filter(|spec| cluster.suits(&node.id, spec));
+        suitable.map(|spec| (node.id.as_str(), &spec.container().image))
+    }));
+    session
+        .out
+        .progress("Sending the images to the other machines")?;
+    let session = &*session;
+    // After a failure, the machine tries again when it gets a task.
+    join_all(wanted.into_iter().map(|(node, image)| async move {
+        let fetching = DataJob::FetchImage {
+            service: ServiceId(0),
+            image: image.clone(),
+        };
+        job::<()>(session, Some(node), &fetching).await
+    }))
+    .await;
+    Ok(())
 }
 
 impl Takeover {

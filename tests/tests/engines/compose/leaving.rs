@@ -49,7 +49,7 @@ fn no_command_starts_an_app_beside_docker_compose() {
     app.sh(&format!("c up -d --yes; c stop; {compose} start"));
     app.on(
         1,
-        "DOCKER_HOST=unix:///run/shoal/shoal.sock docker start twice-db-1",
+        "DOCKER_HOST=unix:///run/shoal/shoal.sock docker start twice-db-1 2>said || { head -n 1 said >&2; false; }",
     )
     .refused(&["Docker Compose runs"]);
     app.on(2, "c -p twice start")
