@@ -1,6 +1,6 @@
-//! Removes the standbys of a demoted machine, because whoever steals it could read their files.
+//! Decides which standbys a demoted machine deletes, because whoever steals it could read their files.
 //!
-//! It never drops data that may exist nowhere else. Such a standby goes into the history, which is encrypted, or stays.
+//! That never drops data that may exist nowhere else. Such a standby goes into the history, which is encrypted, or stays.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use shoal_scheduler::{
 };
 use shoal_standby::Round;
 
-use super::{history, slot_of, upkeep::delete};
-use crate::{Shared, snapshots::keys::keys};
+use super::{Held, history, slot_of};
+use crate::{Shared, locked, snapshots::keys::keys};
 
 /// What is known about the data of which a standby is a copy.
 #[derive(Clone, Copy, Debug)]
@@ -77,48 +77,39 @@ fn original(shared: &Shared, view: &ClusterView, slot: &str, round: &Round) -> O
     }
 }
 
-/// Does nothing on a manager. Workers keep the standbys of services for each zone.
-pub(super) async fn remove_standbys(shared: &Shared) {
-    for held in shared.all_standbys().await {
-        let view = shared.view.borrow().clone();
-        let is_demoted = view
-            .nodes
-            .get(&view.this_node)
-            .is_some_and(|node| node.is_demoted);
-        // The name of a standby begins with the id of its key, and each zone has a key of its own.
-        let is_for_managers = keys(&view).any(|(id, key)| {
-            held.name.split('/').next() == Some(id.as_str()) && zone_of_key(&key.spec).is_none()
-        });
-        if !is_demoted || !is_for_managers || held.standby.is_taken() {
-            continue;
-        }
-        let slot = slot_of(&held.name);
-        let fate = match held.standby.newest_round() {
-            Some(round) => fate(original(shared, &view, slot, &round), round.taken_at),
-            // No first round has ended, so nothing can be restored from these files.
-            None if !held.standby.is_bad() => Fate::Delete,
-            None => Fate::Keep,
-        };
-        let archived = match fate {
-            Fate::Keep => continue,
-            Fate::Archive => history::archive(shared, &held, None, None, history::Turn::Urgent)
-                .await
-                .map(drop),
-            Fate::Delete => Ok(()),
-        };
-        let deleted = match archived {
-            Ok(()) => delete(shared, &held).await,
-            failed => failed,
-        };
-        match deleted {
-            Ok(()) => {
-                tracing::info!(standby = %held.name, "deleted a standby, because this machine is a worker")
+/// Whether this machine is demoted, and deleting the standby drops no data. Puts it into the history if that is necessary.
+/// Workers keep the standbys of services for each zone.
+pub(super) async fn may_delete(shared: &Shared, held: &Held) -> bool {
+    let view = shared.view.borrow().clone();
+    let is_demoted = view
+        .nodes
+        .get(&view.this_node)
+        .is_some_and(|node| node.is_demoted);
+    // The name of a standby begins with the id of its key, and each zone has a key of its own.
+    let is_for_managers = keys(&view).any(|(id, key)| {
+        held.name.split('/').next() == Some(id.as_str()) && zone_of_key(&key.spec).is_none()
+    });
+    if !is_demoted || !is_for_managers || held.standby.is_taken() {
+        return false;
+    }
+    let Some(round) = held.standby.newest_round() else {
+        // No first round has ended, so nothing can be restored from these files.
+        return !held.standby.is_bad();
+    };
+    match fate(
+        original(shared, &view, slot_of(&held.name), &round),
+        round.taken_at,
+    ) {
+        Fate::Keep => false,
+        Fate::Delete => true,
+        Fate::Archive => {
+            let archived = history::archive(shared, held, None, None, history::Turn::Urgent).await;
+            if let Err(failure) = &archived
+                && !std::mem::replace(&mut locked(&held.state).was_left_on_worker, true)
+            {
+                tracing::warn!(standby = %held.name, error = %failure.reason, "this worker keeps a readable standby, whose data may exist nowhere else: see shoal snapshot ls");
             }
-            Err(failure) => {
-                if !std::mem::replace(&mut crate::locked(&held.state).was_left_on_worker, true) {
-                    tracing::warn!(standby = %held.name, error = %failure.reason, "this worker keeps a readable standby, whose data may exist nowhere else: see shoal snapshot ls");
-                }
-            }
+            archived.is_ok()
         }
     }
 }

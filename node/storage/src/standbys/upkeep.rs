@@ -219,7 +219,6 @@ fn has_volumes(shared: &Shared, names: &[String]) -> bool {
 pub(crate) async fn remove_unused(shared: &Shared) {
     locked(&shared.standbys.baselines)
         .retain(|(name, _), _| shared.home_of(name) == Some(shared.me()));
-    super::demoted::remove_standbys(shared).await;
     for held in shared.all_standbys().await {
         let idle_for = locked(&held.state)
             .idle_since
@@ -249,7 +248,7 @@ pub(crate) async fn remove_unused(shared: &Shared) {
             None => is_idle && !held.standby.is_bad(),
         };
         locked(&held.state).idle_since.take_if(|_| is_idle);
-        if is_unused
+        if (is_unused || super::demoted::may_delete(shared, &held).await)
             && held.index.try_lock().is_ok()
             && let Err(failure) = delete(shared, &held).await
         {
