@@ -64,7 +64,21 @@ fn is_of_compose(container: &ContainerSummary) -> bool {
     plain::is_of_compose(|name| label(container, name).is_some())
 }
 
-/// The containers in the order in which Compose stops them: each wave at once, and before those on which it depends.
+fn has_clients(container: &ContainerSummary) -> bool {
+    let network = container
+        .host_config
+        .as_ref()
+        .and_then(|config| config.network_mode.as_deref());
+    network == Some("host")
+        || container
+            .ports
+            .iter()
+            .flatten()
+            .any(|port| port.public_port.is_some())
+}
+
+/// The containers in the order in which they stop: each wave at once, and before those on which it depends. Those with
+/// clients go as late as possible, so that their outage does not include the grace period of a sidecar.
 fn waves(containers: &[ContainerSummary]) -> Vec<Vec<&ContainerSummary>> {
     let (mut open, mut waves) = (Vec::from_iter(containers), Vec::new());
     while !open.is_empty() {
@@ -77,7 +91,10 @@ fn waves(containers: &[ContainerSummary]) -> Vec<Vec<&ContainerSummary>> {
                 all.any(|item| item.split(':').next() == label(one, SERVICE_LABEL))
             })
         };
-        let wave = Vec::from_iter(open.extract_if(.., |one| !is_needed(one)));
+        let are_all_served = open.iter().all(|one| is_needed(one) || has_clients(one));
+        let wave = Vec::from_iter(open.extract_if(.., |one| {
+            !is_needed(one) && (are_all_served || !has_clients(one))
+        }));
         waves.push(if wave.is_empty() {
             vec![open.remove(0)]
         } else {
@@ -187,7 +204,9 @@ mod tests {
                 .map(|needs| (DEPENDENCIES_LABEL, needs))
                 .into_iter()
                 .chain([(SERVICE_LABEL, *name)]);
+            let ports = serde_json::json!([{"PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]);
             ContainerSummary {
+                ports: (*name == "w").then(|| serde_json::from_value(ports).unwrap()),
                 labels: Some(
                     labels
                         .map(|(name, value)| (name.into(), value.into()))
@@ -208,6 +227,10 @@ mod tests {
         assert_eq!(
             order(&[("d", Some("")), ("a", needs), ("b", needs), ("c", Some(""))]),
             "abc d"
+        );
+        assert_eq!(
+            order(&[("w", needs), ("d", Some("")), ("c", Some(""))]),
+            "c w d"
         );
         assert_eq!(order(&[("a", None), ("d", None)]), "a d");
     }
