@@ -9,7 +9,7 @@ use shoal_api_types::{
 use shoal_client::error::CliError;
 use shoal_scheduler::{app::OperationKind, order::AppOptions, spec::ServiceSpec};
 
-use super::waiting;
+use super::{cluster::Deployed, waiting};
 use crate::{
     app::{self, App},
     plan,
@@ -122,6 +122,7 @@ pub(super) async fn run(
         "The app will lack all later writes. Go on?",
         args.yes || is_recent || !has_data,
     )?;
+    let halted = halted_services(session, name).await?;
     let mut options = AppOptions::of(OperationKind::Undo);
     options.version = version.number;
     if let Some(revision) = &version.revision {
@@ -133,7 +134,29 @@ pub(super) async fn run(
     app.order(session, AppRequest { changes, options }, Default::default())
         .await?;
     session.out.note("If you have edited the files in your folder, change them back before the next `up`. The images stay until you pull, build or tag them again")?;
-    waiting::until_started(session, name).await
+    if halted.is_empty() {
+        return waiting::until_started(session, name).await;
+    }
+    let mut others = Deployed::named(session, name, &[]).await?;
+    others.retain(|one| !halted.contains(&one.name));
+    session.out.note(&format!(
+        "The stopped containers of {} stay stopped",
+        halted.join(", ")
+    ))?;
+    waiting::until_running(session, &Deployed::objects(&others)).await
+}
+
+/// The services with a container that somebody has stopped through Docker's API.
+async fn halted_services(session: &Session, project: &str) -> Result<Vec<String>, CliError> {
+    let mut names = Vec::new();
+    for service in Deployed::named(session, project, &[]).await? {
+        let tasks = service.tasks(&session.client).await?;
+        let is_halted = service.spec.keeps_containers()
+            && service.spec.mode.slots() > 0
+            && tasks.iter().any(|task| task.status.state == "shutdown");
+        names.extend(is_halted.then_some(service.name));
+    }
+    Ok(names)
 }
 
 /// Keeps the stopped containers of a service stopped when it gets this spec.

@@ -291,8 +291,11 @@ impl Updater {
                 .get(app)
                 .is_some_and(|one| one.operation.is_some());
             let services = services_of(&view, app);
-            let runs = services.iter().any(|one| one.desired_tasks > 0)
-                && verdict::steady_tasks(&view, &services).is_some();
+            // An app that is stopped as a whole could not show whether the new version works.
+            let runs = verdict::steady_tasks(&view, &services).is_some_and(|steady| {
+                let mut tasks = view.tasks.values().map(|task| &task.report);
+                tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
+            });
             if !images.is_empty()
                 && !has_just_failed
                 && !is_busy

@@ -43,7 +43,7 @@ pub(super) struct Watch {
     unhealthy_since: Option<Duration>,
 }
 
-/// The tasks of these services, if all are there, up to date and healthy.
+/// The tasks of these services, if all are there, up to date, and healthy or stopped by a user.
 pub(super) fn steady_tasks(
     view: &ClusterView,
     services: &[&ServiceView],
@@ -52,6 +52,7 @@ pub(super) fn steady_tasks(
     for service in services.iter().filter(|one| one.job.is_none()) {
         let good = Vec::from_iter(tasks_of(view, service).filter(|task| {
             (task.state == TaskState::Running && !task.is_unhealthy())
+                || task.is_halted()
                 || (task.state == TaskState::Complete && task.retry_after.is_none())
         }));
         if (good.len() as u64) < service.desired_tasks {
@@ -163,8 +164,9 @@ impl Watch {
         let idle = services.iter().find(|one| {
             one.job.is_none()
                 && one.desired_tasks > 0
-                && tasks_of(view, one)
-                    .all(|task| self.old.contains(&task.id) && task.state.is_terminal())
+                && tasks_of(view, one).all(|task| {
+                    self.old.contains(&task.id) && task.state.is_terminal() && !task.is_halted()
+                })
         });
         // It may be waiting for a service that is starting.
         let idle = idle.filter(|_| hopeful.is_empty());
@@ -270,6 +272,22 @@ mod tests {
             [app.at(55), app.at(114), app.at(115)],
             [None, None, Some(Verdict::Good)]
         );
+    }
+
+    #[test]
+    fn a_container_that_its_owner_has_stopped_does_not_fail_a_version() {
+        let mut app = App::new();
+        app.set(DB, TaskState::Running, 0);
+        app.set(WEB, TaskState::Shutdown, 0);
+        for task in app
+            .0
+            .tasks
+            .values_mut()
+            .filter(|task| task.report.state.is_terminal())
+        {
+            Arc::make_mut(&mut task.report).pid = Some(0);
+        }
+        assert_eq!([app.at(0), app.at(60)], [None, Some(Verdict::Good)]);
     }
 
     #[test]
