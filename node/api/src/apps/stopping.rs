@@ -103,7 +103,8 @@ pub(crate) async fn route(
     {
         return ApiError::Unavailable(format!("can't {action} container {name}: its machine does not answer. To {action} its service: shoal compose {action}")).into_response();
     }
-    if !is_single(&service.spec) {
+    // Beside Docker Compose, `strays::guard` refuses the start. An order would stay, and start the task later.
+    if !is_single(&service.spec) || (!stops && handle.engine.rival_of(name).await.is_some()) {
         return next.run(request).await;
     }
     // Only the engine knows another grace period or signal.

@@ -46,7 +46,7 @@ fn no_command_starts_an_app_beside_docker_compose() {
     let offer = app.on(2, "shoal status | grep '^twice .*up -d' | xargs");
     assert_eq!(offer.ok(), "twice m1 /srv/twice sudo shoal compose up -d");
 
-    app.sh(&format!("c up -d --yes; c stop; {compose} start"));
+    app.sh("c up -d --yes; c stop; docker start twice-db-1.before-shoal");
     app.on(
         1,
         "DOCKER_HOST=unix:///run/shoal/shoal.sock docker start twice-db-1 2>said || { head -n 1 said >&2; false; }",
