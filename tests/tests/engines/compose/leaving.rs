@@ -52,8 +52,11 @@ fn no_command_starts_an_app_beside_docker_compose() {
         "DOCKER_HOST=unix:///run/shoal/shoal.sock docker start twice-db-1 2>said || { head -n 1 said >&2; false; }",
     )
     .refused(&["Docker Compose runs"]);
-    app.on(2, "c -p twice start")
-        .refused(&["Docker Compose runs this app on m1"]);
+    let said = app.on(2, "c -p twice start");
+    assert!(
+        said.status == 1 && said.err.contains("Docker Compose runs this app on m1"),
+        "{said:?}"
+    );
     assert_eq!(app.sh("docker ps -qf name=twice | wc -l"), "1");
     app.sh(&format!("c leave --yes; {compose} down"));
 }
