@@ -48,6 +48,9 @@ pub struct Trial {
     /// The names of the services that it has stopped in order to go back, and has to start again.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub stopped: BTreeSet<String>,
+    /// The names of the services that were unhealthy before it. Their checks say nothing about it, and keep no client away.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unhealthy: BTreeSet<String>,
 }
 
 /// An update that has ended.

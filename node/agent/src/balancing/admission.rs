@@ -64,6 +64,7 @@ fn is_on_trial(
 ) -> bool {
     let app = app::name_of(&service.spec);
     let trial = app.and_then(|app| updates.get(app)?.trial.as_ref());
+    let trial = trial.filter(|trial| !trial.unhealthy.contains(&service.spec.name));
     trial.is_some_and(|trial| {
         let mut own = (view.services.values()).filter(|one| app::name_of(&one.spec) == app);
         own.any(|one| (trial.images.values()).any(|new| *new == one.spec.container().image))
@@ -127,6 +128,11 @@ mod tests {
         assert_eq!(serving(&starting, &trial_of("web@1", "web@2")), [false]);
         // The newer image is still being pulled.
         assert_eq!(serving(&starting, &trial_of("web@2", "web@3")), [true]);
+        let mut never_healthy = trial_of("web@1", "web@2");
+        for trial in never_healthy.values_mut().flat_map(|one| &mut one.trial) {
+            trial.unhealthy.insert("shop_web".to_owned());
+        }
+        assert_eq!(serving(&starting, &never_healthy), [true]);
         let healthy = shop(true, &[TaskState::Running]);
         assert_eq!(serving(&healthy, &trial_of("web@1", "web@2")), [true]);
     }

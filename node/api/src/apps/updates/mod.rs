@@ -27,6 +27,7 @@ use shoal_scheduler::{
 };
 use shoal_storage::Storage;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::backend::handle::{AgentHandle, NodeState};
 
@@ -45,26 +46,32 @@ struct Updater {
 }
 
 pub(crate) async fn run(handle: AgentHandle) {
-    let Some(updater) = Updater::of(handle) else {
+    let Some(updater) = Updater::of(handle).map(Arc::new) else {
         return;
     };
     let (mut asks_at, mut open) = (Instant::now() + FIRST_AFTER, BTreeSet::new());
+    let mut trials = BTreeMap::<String, AbortOnDropHandle<()>>::new();
     loop {
         sleep(PACE).await;
         if *updater.handle.state.borrow() != NodeState::Active {
             continue;
         }
+        trials.retain(|_, trial| !trial.is_finished());
         let (view, all) = (
             updater.view(),
             updater.storage.overview().borrow().updates.clone(),
         );
         let node_of = |state: &Updates| state.trial.as_ref()?.node.parse::<NodeId>().ok();
-        if let Some((app, _)) = all
-            .iter()
-            .find(|(_, state)| node_of(state) == Some(view.this_node))
-        {
-            trial::run(&updater, app).await;
-        } else if leader(&view) == Some(view.this_node) {
+        for (app, _) in (all.iter()).filter(|(_, state)| node_of(state) == Some(view.this_node)) {
+            // A user's update does not wait for that of another app.
+            trials.entry(app.clone()).or_insert_with(|| {
+                let (updater, app) = (updater.clone(), app.clone());
+                AbortOnDropHandle::new(tokio::spawn(
+                    async move { trial::run(&updater, &app).await },
+                ))
+            });
+        }
+        if trials.is_empty() && leader(&view) == Some(view.this_node) {
             updater.adopt(&view, &all).await;
             let before = std::mem::replace(&mut open, open_apps(&view));
             let mut due = &open - &before;
@@ -227,6 +234,7 @@ impl Updater {
     async fn begin(&self, app: &str, images: BTreeMap<String, String>, no_snapshot: bool) {
         let mut trial = Trial::default();
         trial.no_snapshot = no_snapshot;
+        trial.unhealthy = verdict::unhealthy_services(&self.view(), app);
         (trial.node, trial.images) = (self.view().this_node.to_string(), images);
         self.change(app, |state| state.trial = Some(trial)).await;
     }
@@ -292,10 +300,11 @@ impl Updater {
                 .is_some_and(|one| one.operation.is_some());
             let services = services_of(&view, app);
             // An app that is stopped as a whole could not show whether the new version works.
-            let runs = verdict::steady_tasks(&view, &services).is_some_and(|steady| {
-                let mut tasks = view.tasks.values().map(|task| &task.report);
-                tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
-            });
+            let runs =
+                verdict::steady_tasks(&view, &services, &BTreeSet::new()).is_some_and(|steady| {
+                    let mut tasks = view.tasks.values().map(|task| &task.report);
+                    tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
+                });
             if !images.is_empty()
                 && !has_just_failed
                 && !is_busy

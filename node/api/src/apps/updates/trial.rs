@@ -74,6 +74,8 @@ struct Update<'a> {
     app: &'a str,
     /// The images before, each with the one after.
     images: BTreeMap<String, String>,
+    /// The names of the services that were unhealthy before.
+    unhealthy: BTreeSet<String>,
     counters: Counters<'a>,
 }
 
@@ -85,6 +87,7 @@ pub(super) async fn run(updater: &Updater, app: &str) {
         updater,
         app,
         images: trial.images.clone(),
+        unhealthy: trial.unhealthy.clone(),
         counters: Counters::of(updater, app),
     };
     let result = if trial.activity.is_empty() {
@@ -136,7 +139,8 @@ impl Update<'_> {
         }
         self.tell("Changing to the newer images").await;
         let (view, before) = (self.updater.view(), self.last_version());
-        let (watch, mut options) = (Watch::begin(&view, &self.sites()), AppOptions::default());
+        let watch = Watch::begin(&view, &self.sites(), &self.unhealthy, wall_time::now());
+        let mut options = AppOptions::default();
         (options.stops_first, options.no_snapshot) = (true, no_snapshot);
         options.revision = Revision::all(&view, self.app)
             .first()
@@ -176,8 +180,12 @@ impl Update<'_> {
             last.services()
                 .any(|spec| self.images.contains_key(&spec.container().image))
         });
-        self.judge(Watch::resume(), version.map(|one| one.number), false)
-            .await
+        self.judge(
+            Watch::resume(&self.unhealthy),
+            version.map(|one| one.number),
+            false,
+        )
+        .await
     }
 
     /// Lets the homes of the app's data copy most of it while the app still runs.
@@ -543,7 +551,7 @@ impl Update<'_> {
             let services = services_of(&view, self.app);
             let is_alarmed =
                 |one: &&ServiceView| observed.alarms.contains_key(&Subject::Service(one.id));
-            if super::verdict::steady_tasks(&view, &services).is_some()
+            if super::verdict::steady_tasks(&view, &services, &self.unhealthy).is_some()
                 && !services.iter().any(is_alarmed)
             {
                 return;

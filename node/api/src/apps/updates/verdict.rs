@@ -35,6 +35,10 @@ pub(super) struct Watch {
     old: BTreeSet<TaskId>,
     /// The sites that did not answer before it.
     silent: BTreeSet<String>,
+    /// The names of the services that were unhealthy before it.
+    unhealthy: BTreeSet<String>,
+    /// The services that kept crashing before it. Going back would not mend them.
+    crashing: BTreeSet<ServiceId>,
     /// The services that have had a container, each with its machine.
     started: BTreeSet<(ServiceId, NodeId)>,
     /// Whether a part of the time was not watched.
@@ -43,15 +47,27 @@ pub(super) struct Watch {
     unhealthy_since: Option<Duration>,
 }
 
-/// The tasks of these services, if all are there, up to date, and healthy or stopped by a user.
+/// The names of an app's services with an unhealthy task.
+pub(super) fn unhealthy_services(view: &ClusterView, app: &str) -> BTreeSet<String> {
+    let services = super::services_of(view, app).into_iter();
+    let unhealthy = services.filter(|one| tasks_of(view, one).any(TaskReport::is_unhealthy));
+    unhealthy.map(|one| one.spec.name.clone()).collect()
+}
+
+/// The tasks of these services, if all are there, up to date, and healthy or stopped by a user. `unhealthy`: the names of
+/// the services whose containers need only run.
 pub(super) fn steady_tasks(
     view: &ClusterView,
     services: &[&ServiceView],
+    unhealthy: &BTreeSet<String>,
 ) -> Option<BTreeSet<TaskId>> {
     let mut all = BTreeSet::new();
     for service in services.iter().filter(|one| one.job.is_none()) {
         let good = Vec::from_iter(tasks_of(view, service).filter(|task| {
             (task.state == TaskState::Running && !task.is_unhealthy())
+                || (unhealthy.contains(&service.spec.name)
+                    && !task.container.is_empty()
+                    && !task.state.is_terminal())
                 || task.is_halted()
                 || (task.state == TaskState::Complete && task.retry_after.is_none())
         }));
@@ -78,18 +94,28 @@ fn tasks_of<'a>(
 
 impl Watch {
     /// Call this just before the update.
-    pub(super) fn begin(view: &ClusterView, sites: &[SiteState]) -> Self {
+    pub(super) fn begin(
+        view: &ClusterView,
+        sites: &[SiteState],
+        unhealthy: &BTreeSet<String>,
+        now: Duration,
+    ) -> Self {
+        let failures = failures::all(view, now).into_values();
+        let crashing = failures.filter(|one| one.is_failing && one.restarts >= CRASHES_MAX);
         let silent = sites.iter().filter(|site| site.answer == Answer::No);
         Self {
             old: view.tasks.keys().map(|key| key.task).collect(),
             silent: silent.map(|site| site.url.clone()).collect(),
+            unhealthy: unhealthy.clone(),
+            crashing: crashing.map(|one| one.service.id).collect(),
             ..Self::default()
         }
     }
 
     /// For an update that another run of an agent has begun.
-    pub(super) fn resume() -> Self {
+    pub(super) fn resume(unhealthy: &BTreeSet<String>) -> Self {
         Self {
+            unhealthy: unhealthy.clone(),
             has_gap: true,
             ..Self::default()
         }
@@ -139,12 +165,18 @@ impl Watch {
         sites: &[SiteState],
         [now, elapsed]: [Duration; 2],
     ) -> Option<Verdict> {
+        let mut new = self.note(view, services);
+        let others = services
+            .iter()
+            .filter(|one| !self.crashing.contains(&one.id));
+        let others = Vec::from_iter(others.copied());
+        let services = if others.is_empty() { services } else { &others };
         let is_own = |id| services.iter().any(|one| one.id == id);
-        let new = self.note(view, services);
+        new.retain(|task| is_own(task.report.service));
         let silent = sites.iter().find(|site| {
             is_own(site.service) && site.answer == Answer::No && !self.silent.contains(&site.url)
         });
-        let tasks = steady_tasks(view, services).filter(|_| silent.is_none());
+        let tasks = steady_tasks(view, services, &self.unhealthy).filter(|_| silent.is_none());
         if tasks.as_ref() != self.steady.as_ref().map(|(tasks, _)| tasks) {
             self.steady = tasks.map(|tasks| (tasks, elapsed));
         }
@@ -154,6 +186,7 @@ impl Watch {
         let unsettled = new
             .iter()
             .map(|task| &task.report)
+            .filter(|task| !self.unhealthy.contains(&task.service_name))
             .filter(|task| task.state == TaskState::Starting || task.is_unhealthy());
         let (unhealthy, hopeful): (Vec<_>, Vec<_>) =
             unsettled.partition(|task| task.is_unhealthy());
@@ -272,6 +305,18 @@ mod tests {
             [app.at(55), app.at(114), app.at(115)],
             [None, None, Some(Verdict::Good)]
         );
+    }
+
+    #[test]
+    fn what_was_broken_before_does_not_fail_a_version() {
+        let mut app = App::new();
+        app.1.unhealthy.insert("db".to_owned());
+        app.1.crashing.insert(ServiceId(WEB));
+        app.set(DB, TaskState::Starting, 0);
+        app.set(WEB, TaskState::Failed, 9);
+        assert_eq!([app.at(100), app.at(160)], [None, Some(Verdict::Good)]);
+        app.set(DB, TaskState::Failed, 4);
+        assert!(matches!(app.at(161), Some(Verdict::Bad(_))));
     }
 
     #[test]
