@@ -200,11 +200,8 @@ async fn watch_writers(shared: &Shared) {
 
 /// Only running tasks count: without one, the other container is the only writer. `None`: the engine does not answer.
 async fn other_writers(shared: &Shared) -> Option<BTreeSet<OtherWriter>> {
-    let (view, mut volumes, mut found) = (
-        shared.view.borrow().clone(),
-        shared.own_volumes(),
-        BTreeSet::new(),
-    );
+    let view = shared.view.borrow().clone();
+    let (mut volumes, mut found) = (shared.own_volumes(), BTreeSet::new());
     volumes.retain(|(_, service)| runs_here(&view, *service));
     if volumes.is_empty() {
         return Some(found);

@@ -12,6 +12,7 @@ mod files;
 mod imports;
 mod lab;
 mod links;
+mod locks;
 mod names;
 mod pages;
 mod peer;

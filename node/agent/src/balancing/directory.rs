@@ -41,7 +41,8 @@ pub(crate) fn follow(
     let (directories, mut current) =
         watch::channel(Arc::new(Directory::empty(view.borrow().this_node)));
     let update = move |view: Arc<ClusterView>| {
-        let new = Arc::new(directory(&view, &overview.borrow().updates));
+        let updates = overview.borrow().updates.clone();
+        let new = Arc::new(directory(&view, &updates));
         let only = published::addresses(view.services.values(), &new.published);
         let mut overlay = super::overlay::of(&view);
         overlay.late_guests = guests.borrow().clone();

@@ -147,7 +147,8 @@ async fn set(
 }
 
 pub(crate) fn add_to_status(handle: &AgentHandle, status: &mut Status) {
-    let (view, state) = (handle.view.borrow().clone(), handle.recovery().maintenance);
+    let view = handle.view.borrow().clone();
+    let state = handle.recovery().maintenance;
     status
         .warnings
         .extend(state.failed_reboots(&view).map(|(_, words)| words));

@@ -85,7 +85,8 @@ async fn add_password(restic: Restic<'_>, password: &str) -> Result<(), CopyFail
 
 /// Whether a scheduled backup would send exactly this request to this node.
 pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
-    let (view, schedule) = (shared.view.borrow().clone(), current(shared));
+    let view = shared.view.borrow().clone();
+    let schedule = current(shared);
     let is_scheduled = |repository: &shoal_api_types::repository::Repository| {
         schedule
             .as_ref()

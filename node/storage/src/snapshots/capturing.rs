@@ -151,7 +151,8 @@ impl ReservedVolumes<'_> {
             .max();
         let mut sum = 0_u64;
         // The snapshot itself tells users of a missing folder.
-        for (volume, folder) in self.volumes.iter().filter(|one| one.1.exists()).cloned() {
+        for (volume, folder) in self.volumes.iter().filter(|one| one.1.exists()) {
+            let folder = folder.clone();
             let counted = files::blocking(move || {
                 files::walk(&folder, |_, file, _| {
                     if Some((file.ctime(), file.ctime_nsec())) >= since {
@@ -163,7 +164,7 @@ impl ReservedVolumes<'_> {
             });
             sum = counted
                 .await
-                .map_err(|error| self.shared.file_failure(&volume, &error))?;
+                .map_err(|error| self.shared.file_failure(volume, &error))?;
         }
         Ok(sum)
     }

@@ -38,11 +38,8 @@ pub(crate) async fn get(
 ) -> Result<Response, ApiError> {
     let voters = serde_json::from_value(ask(&handle, |reply| Question::Voters { reply }).await?)?;
     let cluster = handle.capacity().await;
-    let (mut view, mut protection, now) = (
-        handle.view.borrow().clone(),
-        handle.protection(),
-        wall_time::now().as_secs(),
-    );
+    let mut view = handle.view.borrow().clone();
+    let (mut protection, now) = (handle.protection(), wall_time::now().as_secs());
     let (only, observed) = (
         parameters.non_empty("zone"),
         handle.monitor.observations.borrow().clone(),
