@@ -41,6 +41,18 @@ pub fn earlier_binary() -> Option<PathBuf> {
     released_binary("format-2")
 }
 
+/// The same for the latest release.
+#[must_use]
+pub fn latest_binary() -> Option<PathBuf> {
+    released_binary(latest_release())
+}
+
+fn latest_release() -> &'static str {
+    let last = include_str!("../earlier.tree").lines().last();
+    last.and_then(|line| line.split(' ').next())
+        .unwrap_or_default()
+}
+
 /// The same for a release that `tests/earlier.tree` names.
 ///
 /// # Panics
@@ -48,6 +60,9 @@ pub fn earlier_binary() -> Option<PathBuf> {
 #[expect(clippy::print_stdout, reason = "says what was skipped, and why")]
 #[must_use]
 pub fn released_binary(name: &str) -> Option<PathBuf> {
+    if name != latest_release() && leaves_out(&format!("the release {name}")) {
+        return None;
+    }
     let script = in_source_tree("tests/earlier");
     let is_available = Command::new(&script).arg("check").status();
     if !is_available.expect("tests/earlier is executable").success() {
@@ -61,4 +76,15 @@ pub fn released_binary(name: &str) -> Option<PathBuf> {
     let complaint = String::from_utf8_lossy(&built.stderr);
     assert!(built.status.success(), "tests/earlier: {complaint}");
     Some(String::from_utf8_lossy(&built.stdout).trim().into())
+}
+
+/// Whether this run leaves out packages and the releases before the latest, as `tests/run --most` does. If so, prints that.
+#[expect(clippy::print_stdout, reason = "says what was left out")]
+#[must_use]
+pub fn leaves_out(what: &str) -> bool {
+    let is_short = std::env::var_os("SHOAL_MOST").is_some_and(|value| !value.is_empty());
+    if is_short {
+        println!("left out: {what}");
+    }
+    is_short
 }

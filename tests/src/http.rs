@@ -42,7 +42,12 @@ pub(crate) fn ask(
     let (status, text) = ask_text(socket, method, path, &body)?;
     let body = match text.is_empty() {
         true => Value::Null,
-        false => serde_json::from_str(&text).map_err(|error| format!("{error}: {text}"))?,
+        false => serde_json::from_str(&text)
+            // An engine sends a long answer in chunks. Every other line is then the length of one.
+            .or_else(|_| {
+                serde_json::from_str(&String::from_iter(text.split("\r\n").skip(1).step_by(2)))
+            })
+            .map_err(|error| format!("{error}: {text}"))?,
     };
     Ok((status, body))
 }

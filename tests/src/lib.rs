@@ -32,9 +32,10 @@ mod said;
 mod service_manager;
 mod shape;
 pub mod site;
+pub mod twin;
 mod wait;
 
-pub use binary::{earlier_binary, released_binary, shoal_binary};
+pub use binary::{earlier_binary, latest_binary, leaves_out, released_binary, shoal_binary};
 pub use cluster::Cluster;
 pub use difference::Differences;
 pub use disk::SmallDisk;

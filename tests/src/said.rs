@@ -5,7 +5,7 @@ use std::process::Output;
 use serde_json::Value;
 
 /// The exit status and output of a command.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Said {
     /// The exit status, or -1 if a signal killed the command.
     pub status: i32,

@@ -48,6 +48,7 @@ mod task_addresses;
 mod tenants;
 mod top;
 mod tunnel;
+mod twin;
 mod updating;
 mod volume_copies;
 mod volume_moves;

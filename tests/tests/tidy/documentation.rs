@@ -124,3 +124,22 @@ fn names_are_found_before_and_after_their_paths() {
     assert!(has_name(folder, "main.rs") && has_name(file, "File") && has_name(file, "read"));
     assert!(!has_name(folder, "none.rs") && !has_name(file, "fail_if_any"));
 }
+
+#[test]
+fn the_manual_lists_the_differences_that_the_twin_accepts() {
+    let (path, table) = (
+        "docs/src/compose.md",
+        shoal_tests::twin::table_of_differences(),
+    );
+    let (page, head) = (tree::read(path), table.lines().next().unwrap());
+    let (before, rest) = page.split_once(head).unwrap();
+    let expected = format!("{before}{table}\n{}", rest.split_once("\n\n").unwrap().1);
+    if std::env::var_os("SHOAL_WRITE_PAGES").is_some() {
+        fs::write(tree::root().join(path), expected).unwrap();
+    } else {
+        assert!(
+            page == expected,
+            "{path} is outdated: run this test with SHOAL_WRITE_PAGES=1"
+        );
+    }
+}

@@ -1,0 +1,46 @@
+# shellcheck shell=sh
+# The functions that the scripts of steps use. They get $C, $APP, $COMPOSE, $DELAY and $LAB.
+c() { $C "$@"; }
+plain() { DOCKER_HOST=$ENGINE $COMPOSE "$@"; }
+
+# Presses Ctrl-C a moment after the start of a command.
+interrupt() {
+    [ "$C" = plain ] && set -- env "DOCKER_HOST=$ENGINE" "$COMPOSE" "$@" || set -- shoal compose "$@"
+    timeout -s INT "$DELAY" "$@" || true
+}
+
+# Releases without `leave` have only `down`.
+leave() {
+    if [ "$C" = plain ]; then
+        return
+    elif shoal compose leave --help >/dev/null 2>&1; then
+        shoal compose leave --yes
+    else
+        shoal compose down
+    fi
+}
+
+elsewhere() { "$LAB" run 2 "$@"; }
+
+other_machine() {
+    [ "$(c ps --format '{{.Node}}' db)" = m2 ] && echo m3 || echo m2
+}
+
+until_copied() {
+    timeout 200 sh -c "until shoal status | grep -q '^$APP .*2 of 2 copies'; do sleep 2; done"
+}
+
+# page FIELDS: sends an action to the page's server, as its buttons do.
+page() {
+    link=$(mktemp)
+    shoal ui >"$link" 2>&1 &
+    trap 'kill $!; rm "$link"' EXIT
+    timeout 60 sh -c "until grep -q sign-in= $link; do sleep 0.2; done"
+    site=$(grep -om1 'http://[^/]*' "$link")
+    post() { curl -fsS --noproxy '*' -H "Shoal-Session: ${token:-}" --json "$2" "$site/$1"; }
+    token=$(post sign-in "{\"Code\": \"$(sed -n 's/.*sign-in=//p' "$link")\"}" | cut -d '"' -f 4)
+    revision=$(post "api/apps/$APP/files" null | grep -o '"Revision":"[^"]*' | cut -d '"' -f 4)
+    said=$(post api/actions "$(echo "{\"IsPlan\": false, \"App\": \"$APP\", $1}" | sed "s/REVISION/$revision/")")
+    echo "$said"
+    echo "$said" | grep -q '"IsOk":true'
+}
