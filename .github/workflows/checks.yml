@@ -3,6 +3,11 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
+    inputs:
+      all:
+        description: Also check the package, the notebooks and all releases
+        type: boolean
 permissions:
   contents: read
 jobs:
@@ -31,7 +36,7 @@ jobs:
           apt-get install -qqy python3-pip
           micromamba create --yes --prefix /opt/client --channel conda-forge docker-cli=28
           ln -s /opt/client/bin/docker /usr/local/bin/docker
-      - run: .ci/run
+      - run: .ci/run ${{ inputs.all && '--all' || '' }}
   laptop:
     runs-on: macos-latest
     steps:

@@ -6,6 +6,10 @@ on:
 permissions:
   contents: read
 jobs:
+  checks:
+    uses: ./.github/workflows/checks.yml
+    with:
+      all: true
   compile:
     strategy:
       matrix:
@@ -34,7 +38,7 @@ jobs:
           name: macos
           path: target/programs
   publish:
-    needs: [compile, laptop]
+    needs: [checks, compile, laptop]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -49,6 +53,7 @@ jobs:
       - run: cargo install --locked mdbook
       - run: node/packaging/release "$GITHUB_REF_NAME"
         env:
+          CHECKED_COMMIT: ${{ github.sha }}
           HOMEPAGE: ${{ github.server_url }}/${{ github.repository }}
           # The address of the latest release never leads to a prerelease.
           RELEASE_URL: ${{ env.IS_PRERELEASE == 'true' && format('{0}/{1}/releases/download/{2}', github.server_url, github.repository, github.ref_name) || vars.RELEASE_URL }}

@@ -44,7 +44,7 @@ def main() -> int:
         found.update({f"{name} {path}": how for path, how in breaks(items, present, workspace.renamed)})
     wrong = sorted(excepted ^ found.keys())
     for item in wrong:
-        print(item, found.get(item, f"works, so remove it from {exceptions}"))
+        print(item, found.get(item, "works, so remove it from the exceptions"))
     return 1 if wrong else 0
 
 

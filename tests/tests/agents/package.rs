@@ -5,6 +5,9 @@ use std::{path::Path, process::Command};
 
 #[test]
 fn the_package_can_be_installed_upgraded_and_removed() {
+    if shoal_tests::leaves_out("the package") {
+        return;
+    }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("package");
     let run = |arguments: &[&str]| {
         let output = Command::new(&script).args(arguments).output().unwrap();

@@ -71,7 +71,7 @@ fn compare(released: &Path, command: &[&str], lost: &mut Vec<String>) -> usize {
 fn no_command_option_or_variable_of_a_release_is_gone() {
     for (name, _) in releases() {
         let Some(released) = released_binary(name) else {
-            return;
+            continue;
         };
         let mut lost = Vec::new();
         assert!(
@@ -86,7 +86,7 @@ fn no_command_option_or_variable_of_a_release_is_gone() {
 fn no_route_of_a_release_is_gone() {
     for (name, tree) in releases() {
         let Some(released) = released_binary(name) else {
-            return;
+            continue;
         };
         let mut cluster = Cluster::of(1);
         let old = cluster.add_node();

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use nix::sys::signal::Signal;
-use shoal_tests::{Cluster, earlier_binary, released_binary, shoal_binary, within};
+use shoal_tests::{Cluster, earlier_binary, latest_binary, released_binary, shoal_binary, within};
 
 const HEALED: Duration = Duration::from_secs(30);
 const REPLICAS: usize = 6;
@@ -81,12 +81,11 @@ fn lives_through_an_upgrade(versions: [&PathBuf; 2]) {
 /// The two clusters run one after the other. At the same time, they would overload a small machine.
 #[test]
 fn nodes_of_two_versions_are_one_cluster() {
-    let Some(earlier) = earlier_binary() else {
-        return;
-    };
     let current = shoal_binary();
-    lives_through_an_upgrade([&earlier, &current]);
-    lives_through_an_upgrade([&current, &earlier]);
+    for earlier in [earlier_binary(), latest_binary()].iter().flatten() {
+        lives_through_an_upgrade([earlier, &current]);
+        lives_through_an_upgrade([&current, earlier]);
+    }
 }
 
 #[test]
@@ -149,11 +148,13 @@ fn an_earlier_version_joins_with_dockers_tokens_only_as_a_manager() {
 }
 
 #[test]
-fn voters_of_the_latest_release_and_of_this_version_grant_leases_together() {
-    let Some(latest) = released_binary("zones") else {
-        return;
-    };
-    let mut cluster = mixed([&shoal_binary(), &latest]);
+fn voters_of_a_release_and_of_this_version_grant_leases_together() {
+    let releases = [released_binary("zones"), latest_binary()];
+    releases.iter().flatten().for_each(grants_leases_with);
+}
+
+fn grants_leases_with(released: &PathBuf) {
+    let mut cluster = mixed([&shoal_binary(), released]);
     let create = "service create -qd --name bot --label shoal.singleton=true scratch sleep 600";
     cluster[1].shoal(&Vec::from_iter(create.split(' '))).ok();
     within(HEALED * 2, "three voters", || {

@@ -2,7 +2,7 @@
 
 use super::App;
 use crate::Turn;
-use shoal_tests::{Lab, released_binary};
+use shoal_tests::{Lab, latest_binary, released_binary};
 
 /// Each release leaves a file. The web server is slow to stop.
 const FILE: &str = "services:
@@ -84,16 +84,22 @@ fn each_operation_finishes_without_its_client() {
 }
 
 #[test]
-fn an_update_by_the_last_release_is_undone_although_the_ordering_machine_dies() {
-    let Some(released) = released_binary("mirrors") else {
-        return;
-    };
+fn an_update_by_a_release_is_undone_although_the_ordering_machine_dies() {
+    for released in [released_binary("mirrors"), latest_binary()]
+        .iter()
+        .flatten()
+    {
+        undo_update_of(released);
+    }
+}
+
+fn undo_update_of(released: &std::path::Path) {
     let Some(lab) = Lab::engines(3) else { return };
     let app = App::new(&lab, "old", FILE);
     let start = |arguments: &[&str]| {
         assert!(
             lab.background(arguments)
-                .env("SHOAL", &released)
+                .env("SHOAL", released)
                 .status()
                 .unwrap()
                 .success()
