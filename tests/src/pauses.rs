@@ -9,7 +9,7 @@ use std::{
 
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
-/// The pauses of some containers since this was made.
+/// The pauses on some machines since this was made.
 #[derive(Debug)]
 pub struct Pauses {
     /// Whether a pause begins or ends, and when.
@@ -18,28 +18,25 @@ pub struct Pauses {
 }
 
 impl Pauses {
-    /// Watches the containers whose names begin with `name`. [`Lab::pause_notes`](crate::Lab::pause_notes) gives the folders.
+    /// [`Lab::pause_notes`](crate::Lab::pause_notes) gives the folders.
     ///
     /// # Panics
     /// If a folder can't be watched.
     #[must_use]
-    pub fn watch(folders: &[PathBuf], name: &str) -> Self {
+    pub fn watch(folders: &[PathBuf]) -> Self {
         let watcher = inotify::init(CreateFlags::CLOEXEC).expect("inotify");
         for folder in folders {
             std::fs::create_dir_all(folder).expect("the agent's folder");
             inotify::add_watch(&watcher, folder, WatchFlags::CREATE | WatchFlags::DELETE)
                 .expect("the folder can be watched");
         }
-        let ((sender, changes), name) = (mpsc::channel(), name.to_owned());
+        let (sender, changes) = mpsc::channel();
         std::thread::spawn(move || {
             let mut buffer = [MaybeUninit::uninit(); 4_096];
             let mut reader = inotify::Reader::new(watcher, &mut buffer);
             while let Ok(event) = reader.next() {
-                let file = event.file_name().map(|file| file.to_bytes());
                 let change = (event.events().contains(ReadFlags::CREATE), Instant::now());
-                if file.is_some_and(|file| file.starts_with(name.as_bytes()))
-                    && sender.send(change).is_err()
-                {
+                if event.file_name().is_some() && sender.send(change).is_err() {
                     return;
                 }
             }

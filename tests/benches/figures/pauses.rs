@@ -35,7 +35,7 @@ fn median_pause(lab: &Lab, folders: u32) -> Duration {
         "cd /var/lib/docker/volumes/app_data/_data; for d in $(seq {folders}); do [ -d $d ] || (mkdir $d; cd $d; touch $(seq 1000)); done"
     );
     lab.run(&["run", "1", "sh", "-c", &fill]).ok();
-    let mut watched = Pauses::watch(&[lab.pause_notes(1)], "app_db");
+    let mut watched = Pauses::watch(&[lab.pause_notes(1)]);
     lab.run(&["agent", "1"]).ok();
     within(Duration::from_secs(1_800), "snapshots", || {
         std::thread::sleep(Duration::from_secs(5));

@@ -288,7 +288,7 @@ impl Day {
         // The first two copies come sooner than the later ones.
         self.wait(60);
         self.wait_for_copies(10..40);
-        let mut pauses = shoal_tests::Pauses::watch(&[notes], "shop-db");
+        let mut pauses = shoal_tests::Pauses::watch(&[notes]);
         self.wait(SECONDS.into());
         let lengths = pauses.lengths();
         let paused: Duration = lengths.iter().sum();

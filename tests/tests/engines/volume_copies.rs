@@ -289,7 +289,7 @@ fn a_task_is_not_paused_if_its_file_system_has_snapshots() {
             ])
         };
         run(&format!("truncate -s 128M $0; {mount}")).ok();
-        let mut pauses = Pauses::watch(&[lab.pause_notes(1)], kind);
+        let mut pauses = Pauses::watch(&[lab.pause_notes(1)]);
         deploy(lab, kind, "limit: 10m");
         snapshot_of(lab, &format!("{kind}_db"));
         assert_eq!(pauses.order(), "");

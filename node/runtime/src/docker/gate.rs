@@ -8,7 +8,7 @@ use tokio::sync::watch;
 pub(super) struct Gate {
     pub(super) pauses: Count,
     pub(super) commands: Count,
-    /// The last pause of each container, by its name, in time since 1970.
+    /// The last pause of each container, by its name or short id, in time since 1970.
     pub(super) spans: watch::Sender<BTreeMap<String, Range<Duration>>>,
 }
 

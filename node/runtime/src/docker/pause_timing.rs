@@ -55,11 +55,9 @@ impl Gate {
     /// Whether one of the checks that make a container unhealthy has failed during a pause.
     pub(super) fn has_spoilt_check(&self, found: &ContainerInspectResponse) -> bool {
         let name = found.name.as_deref().unwrap_or_default();
-        let span = self
-            .spans
-            .borrow()
-            .get(name.trim_start_matches('/'))
-            .cloned();
+        let short_id = format!("{:.12}", found.id.as_deref().unwrap_or_default());
+        let spans = self.spans.borrow();
+        let span = (spans.get(name.trim_start_matches('/'))).or(spans.get(&short_id));
         span.is_some_and(|span| observed::last_checks(found).any(|one| span.contains(&one.end)))
     }
 }
@@ -150,12 +148,13 @@ mod tests {
     #[test]
     fn only_a_check_that_ends_in_a_pause_is_excused() {
         let found = serde_json::from_str(
-            r#"{"Name": "/db", "Config": {"Healthcheck": {"Retries": 2}}, "State": {"Health": {"Log": [
+            r#"{"Id": "0123456789abcdef", "Name": "/db", "Config": {"Healthcheck": {"Retries": 2}}, "State": {"Health": {"Log": [
             {"End": "1970-01-01T00:00:10Z"}, {"End": "1970-01-01T00:00:20Z"}, {"End": "1970-01-01T00:00:30Z"}]}}}"#,
         )
         .unwrap();
         for (container, begin, is_excused) in [
             ("db", 19, true),
+            ("0123456789ab", 19, true),
             ("db", 25, false),
             ("db", 9, false),
             ("web", 19, false),

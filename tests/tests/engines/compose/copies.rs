@@ -235,7 +235,7 @@ fn quiet_files_need_no_pause_and_no_change_among_many_is_missed() {
         "many",
         "services: {db: {IDLE, volumes: ['./data:/data']}}",
     );
-    let mut pauses = shoal_tests::Pauses::watch(&[app.lab.pause_notes(1)], "many-");
+    let mut pauses = shoal_tests::Pauses::watch(&[app.lab.pause_notes(1)]);
     app.sh("mkdir -p data/d; echo 0 >data/mapped; (cd data/d; seq 20000 | xargs touch); sleep 3; c up -d --copies 2 --copy-every 10s --restore-after never");
     let is_current = "shoal volume ls | grep -c '^many_.*up to date.*up to date'";
     app.soon(is_current, "1");

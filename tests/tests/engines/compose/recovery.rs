@@ -89,7 +89,7 @@ fn a_backup_pauses_an_app_on_two_machines_at_once_and_does_not_protect_its_own_d
 volumes: {a: , b: }",
     );
     app.sh("c up --wait; c exec b sh -c 'echo far >/data/f'");
-    let mut pauses = Pauses::watch(&[1, 2].map(|one| app.lab.pause_notes(one)), "wide-");
+    let mut pauses = Pauses::watch(&[1, 2].map(|one| app.lab.pause_notes(one)));
     let said = app.on(1, "export RESTIC_PASSWORD=p RESTIC_REPOSITORY=repo; shoal backup create >id; shoal backup get b:/data/f");
     assert!(
         said.ok() == "far" && said.err.contains("same disk as wide_a,"),
