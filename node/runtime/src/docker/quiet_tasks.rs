@@ -63,9 +63,13 @@ fn ask(socket: &Path, request: &str) -> io::Result<String> {
 /// Sends `pause` or `unpause`. Returns false if the container has ended, or is in that state already.
 fn send(socket: &Path, container: &str, action: &str) -> io::Result<bool> {
     let answer = ask(socket, &format!("POST /containers/{container}/{action}"))?;
+    let is_needless = ["not paused", "not running", "already paused"]
+        .iter()
+        .any(|words| answer.contains(words));
     match answer.split(' ').nth(1) {
         Some("204") => Ok(true),
         Some("404" | "409") => Ok(false),
+        _ if is_needless => Ok(false),
         _ => Err(io::Error::other(
             answer.lines().last().unwrap_or("no answer").to_owned(),
         )),
@@ -95,6 +99,14 @@ fn is_paused(container: &ContainerSummary) -> bool {
     container.state == Some(ContainerSummaryStateEnum::PAUSED)
 }
 
+/// It is no error if the container has ended.
+fn thaw(freezer: &Freezer) -> io::Result<()> {
+    match freezer.thaw() {
+        Err(error) if freezer.is_frozen() => Err(error),
+        _ => Ok(()),
+    }
+}
+
 /// Resumes the container that a note names, and removes the note. After an error, this must be called again.
 pub(super) fn resume(socket: &Path, note: &Path) -> io::Result<()> {
     let (listed, noted) = (list(socket), fs::read_to_string(note)?);
@@ -104,8 +116,7 @@ pub(super) fn resume(socket: &Path, note: &Path) -> io::Result<()> {
     if found.is_some_and(is_paused) {
         send(socket, id, "unpause")?;
     } else if !id.is_empty() {
-        // This fails if the container has ended.
-        let _ = Freezer::of(id).thaw();
+        thaw(&Freezer::of(id))?;
     }
     listed.and_then(|_| fs::remove_file(note))
 }
@@ -190,13 +201,13 @@ impl Paused {
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        if let Some(freezer) = &self.freezer {
-            // These fail if the container has ended, or if the guard has resumed it.
-            let _ = (freezer.thaw(), fs::remove_file(&self.note));
+        if self.freezer.as_ref().is_some_and(|one| thaw(one).is_ok()) {
+            // This fails if the guard has resumed the container.
+            let _ = fs::remove_file(&self.note);
         } else if self.note.exists()
             && let Err(error) = resume(&self.socket, &self.note)
         {
-            tracing::error!(container = %container_of(&self.note), %error, "the engine has not resumed a container after a snapshot: trying again every few seconds");
+            tracing::error!(container = %container_of(&self.note), %error, "can't resume a container after a snapshot: trying again every few seconds");
             let (socket, note) = (self.socket.clone(), self.note.clone());
             std::thread::spawn(move || {
                 while note.exists() && resume(&socket, &note).is_err() {
