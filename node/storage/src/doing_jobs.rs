@@ -188,7 +188,11 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             to,
             volumes,
             is_last,
-        } => json!(crate::sending::copy_once(shared, node_id(&to)?, volumes, is_last).await?),
+        } => {
+            let names = Vec::from_iter(volumes.iter().map(|one| &one.name));
+            crate::snapshots::before_updates::keep(shared, &names);
+            json!(crate::sending::copy_once(shared, node_id(&to)?, volumes, is_last).await?)
+        }
         DataJob::GiveBack {
             app,
             services,

@@ -19,7 +19,10 @@ use shoal_scheduler::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{Shared, files, receiving::has_only_outdated_files, reservation::Reservation};
+use crate::{
+    Shared, files, receiving::has_only_outdated_files, reservation::Reservation,
+    snapshots::before_updates,
+};
 
 const PACE: Duration = Duration::from_millis(50);
 /// How long this node may take to hear of an order, and to carry it out.
@@ -187,6 +190,10 @@ pub(super) async fn give_back(
         &Vec::from_iter(further.map(|one| (one.name, None))),
     ]
     .concat();
+    before_updates::keep(
+        shared,
+        &Vec::from_iter(volumes.iter().map(|(name, _)| name)),
+    );
     for (name, path) in volumes {
         // Volumes with a driver's options have no data of their own.
         let found = match shared.engine.volume(name).await {

@@ -114,7 +114,7 @@ pub(crate) async fn write_if_missing(session: &mut Session, name: &str) -> Resul
     }
 }
 
-pub(super) async fn check_out(
+pub(super) async fn write_revision(
     session: &mut Session,
     name: &str,
     opened: &shoal_api_types::apps::project::OpenedProject,
@@ -134,6 +134,16 @@ pub(super) async fn check_out(
         // If this fails, the next `up` only asks once more.
         let _ = revisions.add_folder(session, folder, true).await;
     }
+    Ok(())
+}
+
+async fn check_out(
+    session: &mut Session,
+    name: &str,
+    opened: &shoal_api_types::apps::project::OpenedProject,
+    folder: &Path,
+) -> Result<(), CliError> {
+    write_revision(session, name, opened, folder).await?;
     session.out.line(&harmless(&format!(
         "Revision {} of {name} is in {}. To deploy it, type there: {}",
         opened.revision,

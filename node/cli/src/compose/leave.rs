@@ -31,6 +31,7 @@ use super::{
     project::Project,
     reading::ProjectArgs,
     stopping::Ending,
+    storing::put_back_secrets,
     takeover::Takeover,
     waiting::once_free,
 };
@@ -240,8 +241,25 @@ impl Leaving<'_> {
         })
     }
 
+    /// Gives an empty job to each machine that takes part. One with an earlier version would refuse its part only after the app has stopped.
+    async fn unable_machine(&self, session: &mut Session, cluster: &Cluster) -> Option<String> {
+        let nothing = DataJob::ExpectVolumes {
+            from: self.home.clone(),
+            volumes: Vec::new(),
+        };
+        for node in self.away(cluster).into_keys().chain([self.home.as_str()]) {
+            if let Err(error) = job::<serde_json::Value>(session, Some(node), &nothing).await {
+                let name = cluster.name_of(node);
+                return Some(format!(
+                    "{name} can't take part, and may need a newer Shoal: {error}"
+                ));
+            }
+        }
+        None
+    }
+
     /// Returns whether Docker Compose runs the app already.
-    async fn check(&self, session: &Session, cluster: &Cluster) -> Result<bool, CliError> {
+    async fn check(&self, session: &mut Session, cluster: &Cluster) -> Result<bool, CliError> {
         let found = Takeover::find(session, self.name).await;
         let found = found.and_on(session, cluster, [self.home.as_str()]).await;
         let is_running = found.runs(self.home == cluster.me);
@@ -250,7 +268,11 @@ impl Leaving<'_> {
             "Docker Compose runs {} on {} with outdated data. Stop it first: docker compose stop",
             self.name, self.machine
         ));
-        match self.obstacle(cluster).or(outdated) {
+        let mut obstacle = self.obstacle(cluster).or(outdated);
+        if obstacle.is_none() {
+            obstacle = self.unable_machine(session, cluster).await;
+        }
+        match obstacle {
             Some(why) => Err(CliError::failed(harmless(&format!(
                 "nothing was changed, because {why}"
             )))),
@@ -306,8 +328,14 @@ impl Leaving<'_> {
         else {
             return Ok(project.is_some() || !stored.is_shared());
         };
-        if let Some(newest) = revisions::open(session, self.name, None).await? {
-            checkout::check_out(session, self.name, &newest, project.folder()).await?;
+        if let Some(mut newest) = revisions::open(session, self.name, None).await? {
+            let folder = project.folder();
+            put_back_secrets(&mut newest.files, folder).map_err(|variable| {
+                CliError::failed(harmless(&format!(
+                    "the cluster's files have no value for {variable}, which Docker Compose needs. Write it into .env"
+                )))
+            })?;
+            checkout::write_revision(session, self.name, &newest, folder).await?;
         }
         Ok(true)
     }

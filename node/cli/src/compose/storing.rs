@@ -2,6 +2,8 @@
 
 mod withholding;
 
+pub(super) use withholding::put_back_secrets;
+
 use std::{
     collections::BTreeSet,
     io::{IsTerminal, stdin},

@@ -90,6 +90,20 @@ impl ReservedVolumes<'_> {
     }
 }
 
+/// Keeps the snapshots of volumes whose data goes on elsewhere, or under Docker Compose, until a user removes them.
+pub(crate) fn keep(shared: &Shared, volumes: &[&String]) {
+    for note in (keeping::names(shared).into_iter()).filter_map(|name| note_of(shared, &name).ok())
+    {
+        let noted: Vec<String> =
+            serde_json::from_slice(&fs::read(&note).unwrap_or_default()).unwrap_or_default();
+        if noted.iter().any(|one| volumes.contains(&one))
+            && let Err(error) = fs::remove_file(&note)
+        {
+            tracing::warn!(note = %note.display(), %error, "can't keep the snapshots of an app that leaves");
+        }
+    }
+}
+
 /// Removes the snapshots of volumes that a user has removed together with their app's history, as `down -v` does.
 pub(crate) async fn remove_abandoned(shared: &Shared) {
     for name in keeping::names(shared) {

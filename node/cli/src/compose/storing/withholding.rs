@@ -22,6 +22,27 @@ pub(super) fn leave_out_secrets(project: &Project) {
     leave_out(&mut project.files.borrow_mut(), &project.loaded, variables);
 }
 
+/// Gives each variable that was left out the value that it has in a folder's own file. The error is the name of one that has none.
+pub(in crate::compose) fn put_back_secrets(
+    files: &mut ProjectFiles,
+    folder: &Path,
+) -> Result<(), String> {
+    for (path, text) in &mut files.texts {
+        let stored = text.clone();
+        let is_left_out = |place: &std::ops::Range<usize>| stored[..place.start].ends_with(COMMENT);
+        for one in definitions(&stored).iter().rev() {
+            if one.value.is_some() || !is_left_out(&one.place) {
+                continue;
+            }
+            let own = std::fs::read_to_string(folder.join(path)).unwrap_or_default();
+            let mut known = definitions(&own).into_iter();
+            let known = known.rfind(|other| other.name == one.name && other.value.is_some());
+            text.replace_range(one.place.clone(), &own[known.ok_or(one.name)?.place]);
+        }
+    }
+    Ok(())
+}
+
 fn leave_out(files: &mut ProjectFiles, loaded: &Loaded, variables: &BTreeMap<String, String>) {
     let mut names = of_confined_secrets(files, loaded, variables);
     // A variable that has to stay may need further ones.
@@ -256,5 +277,21 @@ mod tests {
             let files = stored(&format!("{CONFINED}\n  {rest}"), "PW=hunter2", None);
             assert_eq!(files.texts[Path::new(".env")], "PW=hunter2", "{rest}");
         }
+    }
+
+    #[test]
+    fn a_folder_keeps_the_value_of_a_variable_that_was_left_out() {
+        let (folder, mut stored) = (tempfile::tempdir().unwrap(), ProjectFiles::default());
+        stored
+            .texts
+            .insert(".env".into(), format!("TAG=2\n{COMMENT}KEY\nOF_SHELL\n"));
+        assert_eq!(
+            put_back_secrets(&mut stored, folder.path()),
+            Err("KEY".to_owned())
+        );
+        std::fs::write(folder.path().join(".env"), "TAG=1\nKEY='a b'\n").unwrap();
+        put_back_secrets(&mut stored, folder.path()).unwrap();
+        let expected = format!("TAG=2\n{COMMENT}KEY='a b'\nOF_SHELL\n");
+        assert_eq!(stored.texts[Path::new(".env")], expected);
     }
 }
