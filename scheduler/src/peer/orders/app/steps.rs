@@ -29,11 +29,13 @@ impl Change {
     /// app with `down` and `up`.
     pub(super) fn needs_snapshot(&self, desired: &Desired, options: &AppOptions) -> bool {
         // Data without copies gets its snapshot on its own machine. That takes too long for Swarm's API, whose old tasks are
-        // gone by then. Turning copies on is no update.
+        // gone by then. Turning copies on is no update. A stack gets one only for a new image: a version keeps its old secrets.
         let gains_copies = self.after.iter().any(|spec| spec.copies().is_some())
             && self.before.iter().all(|spec| spec.copies().is_none());
-        let may_be_local =
-            options.kind != OperationKind::Update && (!gains_copies || self.has_new_image());
+        let is_project =
+            (self.before.iter()).any(|spec| spec.labels.contains_key(ServiceSpec::DIALECT_LABEL));
+        let may_be_local = options.kind != OperationKind::Update
+            && (self.has_new_image() || (is_project && !gains_copies));
         let is_protected = |spec: &ServiceSpec| {
             (spec.copies().is_some() || (may_be_local && app::has_kept_data(spec)))
                 && !spec.is_per_zone()
