@@ -147,11 +147,10 @@ fn a_snapshot_is_exact_and_no_failure_or_restore_loses_data() {
     remove_stack(lab, "kept");
 }
 
-/// Makes the start of the next `docker exec` wait at a pipe, until the container has been frozen for a long time.
+/// Makes the start of the next `docker exec` wait at a pipe, until the volume has a file `open`.
 const SLOW_EXEC: &str = r"
 rm -f /etc/group; mkfifo /etc/group
-(last=$(date +%s)
- while now=$(date +%s); [ $((now - last)) -lt 15 ]; do last=$now; echo $now >/data/now; sleep 1; done
+(until [ -e /data/open ]; do date >/data/now; sleep 0.1; done
  mv /etc/group /pipe; : >/pipe) </dev/null >/dev/null 2>&1 &";
 
 /// Seen with Docker 20.10: a database stayed frozen for ever.
@@ -165,10 +164,26 @@ fn a_task_is_resumed_although_it_was_paused_while_a_command_started_in_it() {
         "DOCKER_HOST=$ENGINE timeout 120 docker exec {} true",
         task.1
     );
-    within(SOON, "the end of the command", || {
-        lab.run(&["run", "1", "sh", "-c", &exec])
-            .checked()
-            .map(drop)
+    let mut pauses = Pauses::watch(&[lab.pause_notes(1)]);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            within(SOON, "the end of the command", || {
+                lab.run(&["run", "1", "sh", "-c", &exec])
+                    .checked()
+                    .map(drop)
+            });
+        });
+        within(SOON, "a whole pause", || match pauses.order() {
+            order if order.contains("begin end") => Ok(()),
+            order => Err(order),
+        });
+        lab.run(&[
+            "run",
+            "1",
+            "touch",
+            "/var/lib/docker/volumes/raced_data/_data/open",
+        ])
+        .ok();
     });
     // The engine refuses this while the container is paused.
     inside(lab, &task, "test -p /pipe");
