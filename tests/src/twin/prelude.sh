@@ -5,7 +5,11 @@ plain() { DOCKER_HOST=$ENGINE $COMPOSE "$@"; }
 
 # Presses Ctrl-C a moment after the start of a command.
 interrupt() {
-    [ "$C" = plain ] && set -- env "DOCKER_HOST=$ENGINE" "$COMPOSE" "$@" || set -- shoal compose "$@"
+    if [ "$C" = plain ]; then
+        set -- env "DOCKER_HOST=$ENGINE" "$COMPOSE" "$@"
+    else
+        set -- shoal compose "$@"
+    fi
     timeout -s INT "$DELAY" "$@" || true
 }
 
