@@ -379,9 +379,9 @@ fn a_box_finds_a_head_office_that_has_moved_by_its_name_or_by_a_token() {
     )
     .ok();
     on(lab, 1, "shoal node update --zone shop-1 m2").ok();
-    on(lab, 2, "shoal token create").refused(&["m1"]);
     let zones = "shoal zone ls --format '{{.Nodes}}' | xargs";
     soon(lab, 2, zones, "1/1 1/1");
+    on(lab, 2, "shoal token create").refused(&["m1"]);
     let move_to = |number| {
         lab.run(&["crash", "2"]).ok();
         on(
