@@ -106,7 +106,7 @@ fn a_mirrored_app_keeps_its_writes_from_turning_the_mirror_on_to_turning_it_off(
 
     app.sh("shoal snapshot create safe >id");
     write(&app, 1, "x");
-    app.sh("shoal snapshot restore $(cat id) && shoal volume ls | grep 'mirrored on [23] of 3'");
+    app.sh("shoal snapshot restore $(cat id) && shoal volume ls | tee /dev/stderr | grep 'mirrored on [23] of 3'");
     app.soon(READ, "abcabc");
     write(&app, 1, "d");
     app.sh("shoal volume move safe_db 1 m1");
