@@ -80,6 +80,15 @@ fn a_failure_of_the_notebooks_is_listed() {
 }
 
 #[test]
+fn a_shorter_run_says_what_it_has_left_out() {
+    let (_, said) = run(CARGO, r#"test "$1" = check"#, &["--most"]);
+    assert!(
+        said.contains("left out: the notebooks\n") && !said.contains("the notebooks: see"),
+        "{said}"
+    );
+}
+
+#[test]
 fn a_skipped_test_is_counted_and_fails_only_the_run_that_installs_programs() {
     let cargo = r#"#!/bin/sh
 case "$*" in

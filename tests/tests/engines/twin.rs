@@ -13,7 +13,7 @@ const SHORTENED: &[&str] = &[
     // Updates.
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",
-    "folder host-network always: JOIN begin copies update-badly leave",
+    "folder host-network always quick-check: JOIN begin copies update-badly leave",
     // Plain Compose.
     "volume port always: JOIN begin update back-to-compose",
     "folder port always: JOIN begin back-to-compose up-elsewhere interrupt-take-over interrupt-leave",
