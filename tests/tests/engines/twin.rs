@@ -9,7 +9,7 @@ const SHORTENED: &[&str] = &[
     // Health.
     "folder port slow-check: JOIN begin restart move leave",
     "volume port quick-check: JOIN begin copies wait leave",
-    "volume front failing-check always: JOIN begin up-and-wait leave",
+    "volume front failing-check always: JOIN begin up-and-wait docker-stop leave",
     // Updates.
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",

@@ -182,15 +182,18 @@ fn disk_alarm(node: &NodeView) -> Option<String> {
     }
 }
 
-/// Whether a service has shown that it works. A failure can also vanish because its machine has died.
+/// Whether a service has shown that it works, or its owner has stopped its container. A failure can also vanish because its machine has died.
 fn has_recovered(view: &ClusterView, id: ServiceId, now: Duration) -> bool {
     let is_steady = |task: &&TaskView| {
         let since = task
             .report
             .ran_at
             .filter(|_| task.node_is_alive && task.report.state == TaskState::Running);
+        let is_stopped =
+            task.node_is_alive && task.report.is_halted() && task.report.error.is_empty();
         task.report.service == id
-            && since.is_some_and(|since| now.saturating_sub(since) >= failures::RECOVERY_MIN)
+            && (is_stopped
+                || since.is_some_and(|since| now.saturating_sub(since) >= failures::RECOVERY_MIN))
     };
     view.services
         .get(&id)
@@ -290,7 +293,12 @@ impl Subject {
             Self::Service(id) => view.services.get(id).and_then(|service| match service.job {
                 Some(_) => Some(format!("{} no longer fails", service.spec.name)),
                 None => {
-                    (service.desired_tasks > 0).then(|| format!("{} runs again", service.spec.name))
+                    let mut own = view
+                        .tasks
+                        .values()
+                        .filter(|task| task.report.service == *id);
+                    (service.desired_tasks > 0 && !own.any(|task| task.report.is_halted()))
+                        .then(|| format!("{} runs again", service.spec.name))
                 }
             }),
         };
@@ -344,6 +352,12 @@ mod tests {
                 ["web on pi: its health check fails"]
             );
             assert!(current(&crashed(run), &alarms, SECOND * 999).is_empty());
+            let stopped = crashed(|next| {
+                run(next);
+                (next.state, next.pid) = (TaskState::Shutdown, Some(0));
+                next.state_at = SECOND * 113;
+            });
+            assert!(current(&stopped, &alarms, SECOND * 999).is_empty());
         }
     }
 
