@@ -10,6 +10,7 @@ mod alarms;
 mod alone;
 mod bounded;
 mod can_run;
+mod cleared;
 mod copied;
 mod data;
 mod demand;
@@ -155,6 +156,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(data::Data::default()),
         Box::new(copied::Copied),
         Box::new(mirrored::Mirrored::default()),
+        Box::new(cleared::Cleared),
     ]
 }
 

@@ -79,6 +79,33 @@ fn every_slot_runs_once_after_a_death_and_after_the_return() {
 }
 
 #[test]
+fn a_service_that_is_removed_after_a_power_cut_of_all_machines_leaves_no_ended_task() {
+    for (seed, booted) in (0..10).flat_map(|seed| [(seed, 1), (seed, 3)]) {
+        let mut world = World::cluster(3, Profile::Lan, seed);
+        deploy(&mut world, 0, "web", 6);
+        runs(&mut world, "web", 6, SECOND * 3);
+        world.run_for(SECOND * 30);
+        for machine in 0..3 {
+            world.cut_power(machine);
+        }
+        (0..booted).for_each(|machine| world.boot(machine));
+        world.run_for(SECOND * 60);
+        let peer = world.machines[0].peer.as_mut().unwrap();
+        let service = *peer.view().services.keys().next().unwrap();
+        world.order(0, Order::RemoveService { service });
+        let are_gone = |world: &World| {
+            world.machines[..booted]
+                .iter()
+                .all(|one| one.tasks.is_empty())
+        };
+        assert!(
+            world.run_until(SECOND * 10, are_gone),
+            "seed {seed}, {booted} machines"
+        );
+    }
+}
+
+#[test]
 fn a_removed_service_stops_everywhere_and_stays_removed() {
     let mut world = World::cluster(3, Profile::Lan, 3);
     deploy(&mut world, 0, "web", 4);

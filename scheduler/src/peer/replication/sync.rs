@@ -187,8 +187,9 @@ impl Sync {
         let ours = known.heartbeat_for(&from);
         known.desired.heard.insert(from, theirs);
         self.may_hold_absent |= !known.nodes.presence.is_alive(&from);
-        let is_equal = theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
-        if is_equal || bugs::is_planted(PlantedBug::RumourWithoutAntiEntropy) {
+        if needs_no_sync(known, theirs, ours)
+            || bugs::is_planted(PlantedBug::RumourWithoutAntiEntropy)
+        {
             self.unequal.remove(&from);
             self.fruitless.remove(&from);
             return;
@@ -259,8 +260,7 @@ impl Sync {
         for (node, unequal) in due {
             let ours = known.heartbeat_for(&node);
             // If this node's state has changed, the peer's next packet shows whether the two states still differ.
-            let is_equal =
-                unequal.theirs == ours && !bugs::is_planted(PlantedBug::EqualComparedForEver);
+            let is_equal = needs_no_sync(known, unequal.theirs, ours);
             let may_begin =
                 self.under_way.len() < SYNCS_MAX || bugs::is_planted(PlantedBug::SyncsWithoutLimit);
             if unequal.ours != ours || is_equal {
@@ -363,6 +363,12 @@ impl Sync {
     }
 }
 
+/// If all nodes start together, their first syncs don't count, because none has settled. Equal states then need another one.
+fn needs_no_sync(known: &Knowledge, theirs: Heartbeat, ours: Heartbeat) -> bool {
+    let awaits_first = known.life.is_settled && !known.life.has_synced;
+    theirs == ours && !awaits_first && !bugs::is_planted(PlantedBug::EqualComparedForEver)
+}
+
 /// The node that has admitted a member whom this node has never met. A random peer may be behind a NAT, but an admitter
 /// could be dialled.
 fn admitter_of_unmet(known: &Knowledge) -> Option<NodeId> {
@@ -404,6 +410,21 @@ mod tests {
         assert_eq!(hear(&mut known, other, 0), 0, "a rumour may be on its way");
         assert_eq!(hear(&mut known, equal, 60), 0, "the rumour has arrived");
         assert_eq!(hear(&mut known, other, 1), 1);
+    }
+
+    #[test]
+    fn a_node_that_has_settled_without_a_sync_compares_equal_states() {
+        for (has_synced, syncs) in [(false, 1), (true, 0)] {
+            let (mut known, mut out) = knowledge(1, &[1, 2], at(0, 0));
+            let peer = meet(&mut known, 2);
+            (known.life.is_settled, known.life.has_synced) = (true, has_synced);
+            let (mut sync, mut calls) = (Sync::new(Duration::ZERO), Calls::default());
+            let equal = known.nodes.heartbeat(&known.desired);
+            sync.heard_roots(&mut known, &mut out, peer, equal);
+            known.clock.now = at(60, 0);
+            sync.poll(&mut known, &mut out, &mut calls);
+            assert_eq!(sync.under_way(), syncs);
+        }
     }
 
     #[test]

@@ -361,8 +361,18 @@ impl Running {
         // Before the first sync, a service may only be missing because this node has not received it yet.
         let may_miss = !known.life.has_synced && known.desired.catalog.roster().len() > 1;
         let superseded = self.superseded_failures(known);
+        let reports = known.tasks.own.all().map(|task| &task.report);
+        let missed = BTreeSet::from_iter(
+            reports
+                .filter(|one| {
+                    may_miss
+                        && !is_removed(&known.desired, &known.life, &one.service, &one.service_name)
+                })
+                .map(|one| one.service),
+        );
         let exists = |slot: &SlotKey| {
-            (may_miss || services.contains_key(&slot.0)) && !superseded.contains(slot)
+            (services.contains_key(&slot.0) || missed.contains(&slot.0))
+                && !superseded.contains(slot)
         };
         let history = known.desired.catalog.cluster_spec().task_history();
         for id in known.tasks.own.take_forgotten(history, exists) {
