@@ -63,6 +63,13 @@ impl EngineClient {
         Some(self.0.as_ref()?.images_of(&self.now()?))
     }
 
+    /// Waits some seconds for an engine that may be starting, as after a boot.
+    pub async fn await_start(&self) {
+        if let Some(shared) = self.0.as_ref().filter(|one| one.should_have_engine()) {
+            let _ = timeout(shared.timeouts.start, shared.engine.up()).await;
+        }
+    }
+
     /// The path of the engine's socket, if the engine is available.
     #[must_use]
     pub fn socket(&self) -> Option<&Path> {

@@ -31,8 +31,9 @@ use super::{
 };
 use crate::{Assignment, Change, FoundTask};
 
-/// Shortest and longest pause between attempts to reach an engine.
+/// The pause between attempts to reach an engine that may be starting. After a boot, all apps wait for it.
 const RETRY_MIN: Duration = Duration::from_millis(250);
+/// The same, for an engine that is down.
 const RETRY_MAX: Duration = Duration::from_secs(5);
 /// Pause before unused networks are removed. Another task may need them soon.
 const UNUSED_FOR: Duration = Duration::from_secs(10);
@@ -76,7 +77,6 @@ impl Told {
 
 /// Connects to the engine, and again whenever it is lost, until the runtime is dropped.
 pub(super) async fn run(shared: Arc<Shared>, news: mpsc::Sender<EngineNews>) {
-    let mut pause = RETRY_MIN;
     let mut down_since: Option<Instant> = None;
     let mut told = Told::Nothing;
     let mut last_error: Option<NoEngine> = None;
@@ -89,7 +89,7 @@ pub(super) async fn run(shared: Arc<Shared>, news: mpsc::Sender<EngineNews>) {
         };
         match greeted {
             Ok((docker, facts)) => {
-                (pause, down_since, told) = (RETRY_MIN, None, Told::Nothing);
+                (down_since, told) = (None, Told::Nothing);
                 last_error = None;
                 let socket = shared.engine.socket().display();
                 let (version, architecture) = (&facts.version, &facts.architecture);
@@ -129,8 +129,8 @@ pub(super) async fn run(shared: Arc<Shared>, news: mpsc::Sender<EngineNews>) {
                 let _ = news.send(change).await;
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(RETRY_MAX);
+        let is_down = told == Told::Down;
+        sleep(if is_down { RETRY_MAX } else { RETRY_MIN }).await;
     }
 }
 

@@ -82,6 +82,8 @@ impl ImageServer {
         {
             return None;
         }
+        // Only this machine may have a version that its owner has pulled or built.
+        self.engine.await_start().await;
         let named = self.find(image).await;
         // Somebody has built the image for each architecture.
         if named.iter().any(|(_, one)| {

@@ -148,3 +148,13 @@ async fn an_engine_that_answers_slowly_is_not_lost() {
     let engine = Engine::new(folder.path().join("s"));
     engine.greet(Duration::from_secs(5)).await.unwrap();
 }
+
+#[tokio::test]
+async fn the_images_of_an_engine_that_is_starting_can_be_awaited() {
+    let folder = serve(Fake::default());
+    let (runtime, _news, _receiver) = runtime(folder.path());
+    let client = runtime.client();
+    assert!(client.images().is_none());
+    client.await_start().await;
+    assert!(client.images().is_some());
+}
