@@ -94,6 +94,9 @@ impl<'a> Pair<'a> {
     pub(crate) fn begin(&self, typed: Typed) -> Taken {
         for side in &self.sides {
             side.was_unhealthy.store(false, Relaxed);
+            // The ledger shows this kill only at its next start, which may be many steps later.
+            let loses_power = matches!(typed.step().name, "POWER-CUT" | "BLACKOUT");
+            side.known_kills.fetch_add(loses_power.into(), Relaxed);
         }
         let is_cut = typed.step().name == "POWER-CUT";
         Taken {
@@ -311,11 +314,7 @@ impl<'a> Pair<'a> {
         side.client.forget(&ledger.lost);
         sight.insert(Aspect::LostWrites, lost);
         let is_unclean = side.known_kills.swap(ledger.kills, Relaxed) < ledger.kills;
-        let had_no_power = matches!(taken.typed.step().name, "POWER-CUT" | "BLACKOUT");
         // It is no fault to stop more gently than Compose.
-        sight.insert(
-            Aspect::UncleanStop,
-            (is_unclean && index == 0 && !had_no_power).to_string(),
-        );
+        sight.insert(Aspect::UncleanStop, (is_unclean && index == 0).to_string());
     }
 }
