@@ -41,6 +41,15 @@ const LIST: &[Accepted] = &[
         }),
     },
     Accepted {
+        name: "sidecar-at-boot",
+        shoal: "A service with `network_mode: service:NAME` starts again after a reboot.",
+        compose: "It may stay down.",
+        reason: "Docker starts both containers at once, and does not try again.",
+        covers: Covers::Containers(|moment| {
+            BOOTS.contains(&moment.step) && moment.before.hold("dropped-sidecar")
+        }),
+    },
+    Accepted {
         name: "stopped-by-docker",
         shoal: "After `docker stop`, a service starts again when it moves to another machine.",
         compose: "It stays stopped.",

@@ -142,7 +142,11 @@ impl<'a> Pair<'a> {
     }
 
     pub(crate) fn judge(&self, taken: Taken, progress: &mut Progress) -> Outcome {
-        let (step, before) = (taken.typed.step(), progress.facts.clone());
+        let (step, mut before) = (taken.typed.step(), progress.facts.clone());
+        let is_dropped = |side: &Side<'_>| side.has_dropped_sidecar(&before);
+        if step.is_event() && self.sides.iter().any(is_dropped) {
+            before.change("dropped-sidecar");
+        }
         progress.facts.change(step.gives);
         let mut moment = Moment {
             step: step.name,

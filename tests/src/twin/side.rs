@@ -194,6 +194,14 @@ impl<'a> Side<'a> {
             .filter(|_| found["State"]["Running"] == true)
     }
 
+    /// Whether an engine without Shoal has tried to start the sidecar before the container whose network it uses.
+    pub(crate) fn has_dropped_sidecar(&self, facts: &Facts) -> bool {
+        let engine = self.home.lab.engine_api(self.first_machine());
+        let path = format!("/containers/{}-side-1/json", self.name);
+        let has_error = |(_, found): (_, Value)| !field(&found["State"]["Error"]).is_empty();
+        !self.has_shoal(facts) && engine.request("GET", &path, None).is_ok_and(has_error)
+    }
+
     /// The alarms that name the app.
     pub(crate) fn alarms(&self) -> Vec<String> {
         let status = self

@@ -15,6 +15,7 @@
 //! | `edited`, `config-edited` | `up` would change it; its config was edited since the last `up` |
 //! | `copies`, `three` | it has copies; the cluster has three machines |
 //! | `away` | its data may be on another machine than its folder |
+//! | `dropped-sidecar` | only while an event is judged: an engine without Shoal could not start the sidecar |
 //! | `undone`, `automatic` | its last update was undone; it has had hours for automatic updates |
 
 use super::registry::Release;
