@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use axum::{extract::State, http::StatusCode};
 use shoal_api_types::objects::{AppUpdate, Status};
 use shoal_host::wall_time;
-use shoal_scheduler::{maintenance::Setting, view::harmless};
+use shoal_scheduler::{
+    app::Updates,
+    maintenance::Setting,
+    view::{ClusterView, harmless},
+};
 
 use super::{DAY, Updater, apps, asking, hindrance, name_of, offers, services_of, versions};
 use crate::{
@@ -91,6 +95,79 @@ pub(crate) async fn begin(
     Ok(StatusCode::OK)
 }
 
+/// `app` is the name that the person knows, and `full` the one with its namespace. `shown` prepares a text for that person.
+fn describe(
+    updater: &Updater,
+    view: &ClusterView,
+    [app, full]: [&str; 2],
+    state: Updates,
+    shown: impl Fn(&str) -> String,
+) -> AppUpdate {
+    let (mut update, window) = (
+        AppUpdate::default(),
+        Setting::Updates.window(&view.spec, full),
+    );
+    let held_back = updater.held_back(view, full, &state);
+    for (old, newer) in offers(view, app, &state) {
+        let name = shown(name_of(&newer));
+        update
+            .versions
+            .extend(versions(&state, &old, &newer).map(|words| (name.clone(), shown(&words))));
+        if !held_back.contains(&newer) {
+            update.newer.push(name);
+            continue;
+        }
+        update
+            .undone
+            .extend((!state.skipped.contains(&newer)).then(|| name.clone()));
+        update.skipped.push(name);
+    }
+    let services = services_of(view, app);
+    let unchecked = (state.unchecked.iter()).filter(|(image, _)| {
+        services
+            .iter()
+            .any(|one| one.spec.container().image == **image)
+    });
+    update.unchecked = unchecked
+        .map(|(image, why)| {
+            shown(&format!(
+                "{} is not checked for newer versions, because {why}",
+                name_of(image)
+            ))
+        })
+        .collect();
+    update.window = window.map(|(_, text)| text.to_owned()).unwrap_or_default();
+    hindrance(view, app)
+        .unwrap_or_default()
+        .clone_into(&mut update.hindrance);
+    update.unanswered = state
+        .unanswered
+        .iter()
+        .map(|(host, why)| {
+            shown(&format!(
+                "{host} can't be asked for newer images, because {why}"
+            ))
+        })
+        .collect();
+    update.activity = state
+        .trial
+        .map(|trial| {
+            shown(
+                Some(&trial.activity[..])
+                    .filter(|text| !text.is_empty())
+                    .unwrap_or("Waiting for its turn"),
+            )
+        })
+        .unwrap_or_default();
+    if let Some(last) = state.last {
+        (update.ended_at, update.failure) = (
+            last.at,
+            last.failure.as_deref().map(shown).unwrap_or_default(),
+        );
+    }
+    update
+}
+
 pub(crate) fn add_to_status(handle: &AgentHandle, status: &mut Status) {
     let Some(updater) = Updater::of(handle.clone()) else {
         return;
@@ -108,69 +185,9 @@ pub(crate) fn add_to_status(handle: &AgentHandle, status: &mut Status) {
         )
     };
     for app in status.apps.iter_mut().filter(|app| app.kind != "service") {
-        let (full, mut update) = (full_name(handle, &app.name), AppUpdate::default());
-        let (state, window) = (
-            all.get(&full).cloned().unwrap_or_default(),
-            Setting::Updates.window(&view.spec, &full),
-        );
-        let held_back = updater.held_back(&view, &full, &state);
-        for (old, newer) in offers(&view, &app.name, &state) {
-            let name = shown(name_of(&newer));
-            update
-                .versions
-                .extend(versions(&state, &old, &newer).map(|words| (name.clone(), shown(&words))));
-            if !held_back.contains(&newer) {
-                update.newer.push(name);
-                continue;
-            }
-            update
-                .undone
-                .extend((!state.skipped.contains(&newer)).then(|| name.clone()));
-            update.skipped.push(name);
-        }
-        let services = services_of(&view, &app.name);
-        let unchecked = (state.unchecked.iter()).filter(|(image, _)| {
-            services
-                .iter()
-                .any(|one| one.spec.container().image == **image)
-        });
-        update.unchecked = unchecked
-            .map(|(image, why)| {
-                shown(&format!(
-                    "{} is not checked for newer versions, because {why}",
-                    name_of(image)
-                ))
-            })
-            .collect();
-        update.window = window.map(|(_, text)| text.to_owned()).unwrap_or_default();
-        hindrance(&view, &app.name)
-            .unwrap_or_default()
-            .clone_into(&mut update.hindrance);
-        update.unanswered = state
-            .unanswered
-            .iter()
-            .map(|(host, why)| {
-                shown(&format!(
-                    "{host} can't be asked for newer images, because {why}"
-                ))
-            })
-            .collect();
-        update.activity = state
-            .trial
-            .map(|trial| {
-                shown(
-                    Some(&trial.activity[..])
-                        .filter(|text| !text.is_empty())
-                        .unwrap_or("Waiting for its turn"),
-                )
-            })
-            .unwrap_or_default();
-        if let Some(last) = state.last {
-            (update.ended_at, update.failure) = (
-                last.at,
-                last.failure.as_deref().map(shown).unwrap_or_default(),
-            );
-        }
+        let full = full_name(handle, &app.name);
+        let state = all.get(&full).cloned().unwrap_or_default();
+        let update = describe(&updater, &view, [&app.name, &full], state, shown);
         // After an undo or another change, the advice would mislead.
         let is_unchanged = services_of(&view, &app.name)
             .iter()

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -12,7 +13,7 @@ use shoal_api_types::{
 };
 use shoal_host::wall_time;
 use shoal_scheduler::{
-    app::{Attempt, OperationKind, Step, Trial},
+    app::{AppRecord, Attempt, OperationKind, Step, Trial},
     order::{AppOptions, AppOrder, Command, Order},
     sites::SiteState,
     spec::{ServiceSpec, TaskSpec},
@@ -168,14 +169,7 @@ impl Update<'_> {
         if !self.has_any(self.images.values()) {
             return Err(Failure::Interrupted);
         }
-        let record = self
-            .updater
-            .storage
-            .apps()
-            .borrow()
-            .get(self.app)
-            .cloned()
-            .unwrap_or_default();
+        let record = self.record();
         let version = record.versions.last().filter(|last| {
             last.services()
                 .any(|spec| self.images.contains_key(&spec.container().image))
@@ -214,7 +208,7 @@ impl Update<'_> {
 
     /// Begins to count the app's traffic after the old version has ended. Returns whether that was before the new one's start.
     async fn count_while_stopped(&self) -> bool {
-        let is_stopped = |all: &std::sync::Arc<shoal_scheduler::app::Apps>| {
+        let is_stopped = |all: &Arc<shoal_scheduler::app::Apps>| {
             let operation = all.get(self.app).and_then(|one| one.operation.as_ref());
             operation.is_some_and(|one| {
                 !one.stopped.is_empty() && matches!(one.step(), Some(Step::Snapshot { .. }))
@@ -251,6 +245,11 @@ impl Update<'_> {
         services_of(&view, self.app)
             .iter()
             .any(|one| images.contains(image_of(one)))
+    }
+
+    fn record(&self) -> Arc<AppRecord> {
+        let apps = self.updater.storage.apps();
+        apps.borrow().get(self.app).cloned().unwrap_or_default()
     }
 
     fn last_version(&self) -> Option<u64> {
@@ -373,14 +372,7 @@ impl Update<'_> {
             .await
             .map_err(|error| error.to_string())?;
         self.until_idle().await;
-        let record = self
-            .updater
-            .storage
-            .apps()
-            .borrow()
-            .get(self.app)
-            .cloned()
-            .unwrap_or_default();
+        let record = self.record();
         let outcome = receipt.id.parse().ok().and_then(|id| record.outcome(id));
         outcome
             .and_then(|outcome| outcome.failure(self.app))
@@ -447,22 +439,36 @@ impl Update<'_> {
                 })
                 .await;
         }
-        let Some((mut why, has_data)) = failure else {
+        let Some((why, has_data)) = failure else {
             return Ok(());
         };
-        why.insert_str(0, "With it, ");
+        let why = format!("With it, {why}");
+        Err(self
+            .go_back(watch, version, is_counted, why, has_data)
+            .await)
+    }
+
+    /// Goes back to the former images, and to the data of `version`, unless that might lose a write.
+    async fn go_back(
+        &self,
+        mut watch: Watch,
+        version: Option<u64>,
+        is_counted: bool,
+        why: String,
+        has_data: bool,
+    ) -> Failure {
         let mut options = AppOptions::default();
         match version {
             Some(number) => (options.kind, options.version) = (OperationKind::Undo, number),
             None if has_data => {
                 let former = listed(self.images.keys().map(String::as_str));
-                return Err(Failure::NoSnapshot { why, former });
+                return Failure::NoSnapshot { why, former };
             }
             None => options.no_snapshot = true,
         }
         let app = self.app.to_owned();
         if has_data && self.may_have_served(&watch, is_counted).await {
-            return Err(Failure::Served { why, app });
+            return Failure::Served { why, app };
         }
         self.tell("Going back, because the new version does not work")
             .await;
@@ -491,8 +497,8 @@ impl Update<'_> {
         stopped.retain(|_| has_gone_back != Ok(true));
         match self.set_stopped(&stopped, false).await.and(has_gone_back) {
             Ok(true) => {}
-            Ok(false) => return Err(Failure::Served { why, app }),
-            Err(error) => return Err(Failure::Stuck(why, error)),
+            Ok(false) => return Failure::Served { why, app },
+            Err(error) => return Failure::Stuck(why, error),
         }
         // What is still wrong then gets its own alarm.
         let calm = timeout(RETURN_MAX, self.until_calm()).await;
@@ -500,10 +506,10 @@ impl Update<'_> {
             true => Failure::Undone(why),
             false => Failure::WentBack(why),
         };
-        Err(match calm {
+        match calm {
             Ok(()) => failure,
             Err(_) => Failure::StillDown(failure.into()),
-        })
+        }
     }
 
     async fn may_have_served(&self, watch: &Watch, is_counted: bool) -> bool {

@@ -4,7 +4,10 @@
 
 use std::path::Path;
 
-use bollard::{Docker, models::ContainerSummary};
+use bollard::{
+    Docker,
+    models::{ContainerSummary, MountPoint},
+};
 use shoal_api_types::apps::{PROJECT_LABEL, SERVICE_LABEL, plain::FOLDER_LABEL};
 use shoal_scheduler::spec::{Folder, MountType, ServiceSpec};
 
@@ -21,6 +24,18 @@ struct Writer<'a> {
     places: Vec<&'a str>,
 }
 
+/// The names of the volumes, and the paths of the folders, to which a container may write.
+fn written_places(mounts: Option<&[MountPoint]>) -> impl Iterator<Item = &str> {
+    let written = mounts
+        .into_iter()
+        .flatten()
+        .filter(|mount| mount.rw != Some(false));
+    written.filter_map(|mount| {
+        let name = mount.name.as_deref().filter(|name| !name.is_empty());
+        name.or(mount.source.as_deref())
+    })
+}
+
 impl<'a> Writer<'a> {
     fn of(spec: &'a ServiceSpec) -> Option<Self> {
         let written = spec.container().mounts.iter().filter(|mount| {
@@ -34,17 +49,7 @@ impl<'a> Writer<'a> {
     }
 
     fn competes_with(&self, other: &ContainerSummary) -> bool {
-        let mounts = other.mounts.iter().flatten();
-        let theirs = mounts
-            .filter(|mount| mount.rw != Some(false))
-            .filter_map(|mount| {
-                mount
-                    .name
-                    .as_deref()
-                    .filter(|name| !name.is_empty())
-                    .or(mount.source.as_deref())
-            });
-        let mut shared = theirs
+        let mut shared = written_places(other.mounts.as_deref())
             .filter(|place| !place.is_empty() && !Folder::is_of_system(place))
             .map(Path::new)
             .filter(|theirs| {
@@ -102,23 +107,10 @@ impl EngineClient {
         if labels.get(crate::docker::labels::OWNER) != Some(&self.0.as_ref()?.owner) {
             return None;
         }
-        let written = found
-            .mounts
-            .iter()
-            .flatten()
-            .filter(|mount| mount.rw != Some(false));
         let writer = Writer {
             project: labels.get(PROJECT_LABEL)?,
             service: labels.get(SERVICE_LABEL)?,
-            places: written
-                .filter_map(|mount| {
-                    mount
-                        .name
-                        .as_deref()
-                        .filter(|name| !name.is_empty())
-                        .or(mount.source.as_deref())
-                })
-                .collect(),
+            places: written_places(found.mounts.as_deref()).collect(),
         };
         writer.rival(&docker).await.ok()?
     }
