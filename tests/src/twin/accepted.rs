@@ -59,6 +59,16 @@ const LIST: &[Accepted] = &[
         }),
     },
     Accepted {
+        name: "down-with-profiles",
+        shoal: "`down` removes the services of all profiles.",
+        compose: "Those of inactive profiles go on.",
+        reason: "Scripts rely on it to remove the whole app.",
+        covers: Covers::Containers(|moment| {
+            let is_down = matches!(moment.step, "down" | "down-and-up" | "back-to-compose");
+            is_down && moment.before.hold("shoal profiled")
+        }),
+    },
+    Accepted {
         name: "moved-data",
         shoal: "While an app's data is on another machine, its folder is outdated, and edits there have no effect.",
         compose: "The folder is the data.",
@@ -71,11 +81,12 @@ const LIST: &[Accepted] = &[
     },
     Accepted {
         name: "first-copies",
-        shoal: "The `up` that turns copies on restarts the services with data.",
+        shoal: "The `up` that turns copies on restarts the services with data. So does a third machine's joining.",
         compose: "There are no copies.",
         reason: "Their containers need a lease from their start.",
         covers: Covers::Difference(|moment, one| {
-            one.aspect == Aspect::Restart && moment.step.ends_with("copies")
+            let gets_third = moment.step == "JOIN" && moment.before.hold("shoal copies");
+            one.aspect == Aspect::Restart && (moment.step.ends_with("copies") || gets_third)
         }),
     },
     Accepted {

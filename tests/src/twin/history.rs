@@ -53,7 +53,8 @@ impl Facts {
     }
 
     pub(crate) fn allow(&self, typed: Typed) -> bool {
-        self.hold(typed.step().needs) && (typed.machine == 1 || self.hold("shoal three !edited"))
+        self.hold(typed.step().needs)
+            && (typed.machine == 1 || self.hold("shoal three !edited !profiled"))
     }
 
     pub(crate) fn change(&mut self, gives: &'static str) {

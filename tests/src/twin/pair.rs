@@ -141,11 +141,15 @@ impl<'a> Pair<'a> {
         taken
     }
 
-    pub(crate) fn judge(&self, taken: Taken, progress: &mut Progress) -> Outcome {
+    pub(crate) fn judge(&self, mut taken: Taken, progress: &mut Progress) -> Outcome {
         let (step, mut before) = (taken.typed.step(), progress.facts.clone());
         let is_dropped = |side: &Side<'_>| side.has_dropped_sidecar(&before);
         if step.is_event() && self.sides.iter().any(is_dropped) {
             before.change("dropped-sidecar");
+        }
+        if step.name == "JOIN" && before.hold("shoal made copies") {
+            // The join has announced this restart.
+            taken.said[0] = self.sides[0].sh(1, "until_restores_are_on", 0, &before);
         }
         progress.facts.change(step.gives);
         let mut moment = Moment {
@@ -156,8 +160,12 @@ impl<'a> Pair<'a> {
         let mut said = taken.said.each_ref().map(|said| said.status);
         let other_containers = accepted::other_containers(&moment);
         if other_containers.is_some() {
-            let up = Typed::here("up");
-            let typed = self.on_both(|side| side.take(up, 0, &before));
+            let up = Typed::here(if before.hold("profiled") {
+                "up-with-profile"
+            } else {
+                "up"
+            });
+            let typed = self.on_both(|side| side.take(up, 0, moment.after));
             said = [0, 1].map(|side| said[side] | typed[side].status);
             progress.facts.change(up.step().gives);
             moment.after = &progress.facts;

@@ -24,6 +24,21 @@ leave() {
     fi
 }
 
+leave_twice() {
+    [ "$C" = plain ] || interrupt leave --yes
+    leave
+}
+
+# Runs a command, and then starts the app with plain Compose, with the profile that the command has named.
+as_advised() {
+    said=$("$@" 2>&1) || { echo "$said" && exit 1; }
+    echo "$said"
+    case $said in
+    *"--profile tools"*) plain --profile tools up -d ;;
+    *) plain up -d ;;
+    esac
+}
+
 elsewhere() { "$LAB" run 2 "$@"; }
 
 other_machine() {
@@ -32,6 +47,12 @@ other_machine() {
 
 until_copied() {
     timeout 200 sh -c "until shoal status | grep -q '^$APP .*2 of 2 copies'; do sleep 2; done"
+}
+
+until_restores_are_on() {
+    while shoal service inspect --format '{{json .Spec}} {{json .UpdateStatus}}' "${APP}_db" | grep -Eq '"never"|"updating"'; do
+        sleep 2
+    done
 }
 
 # page FIELDS: sends an action to the page's server, as its buttons do.

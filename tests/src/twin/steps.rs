@@ -13,6 +13,7 @@
 //! | `runs` | its ledger was not stopped |
 //! | `stopped`, `halted` | one of its services was stopped; by `docker stop` |
 //! | `edited`, `config-edited` | `up` would change it; its config was edited since the last `up` |
+//! | `profiled` | the service with a profile was started. Commands without the folder would not know that profile. |
 //! | `copies`, `three` | it has copies; the cluster has three machines |
 //! | `away` | its data may be on another machine than its folder |
 //! | `dropped-sidecar` | only while an event is judged: an engine without Shoal could not start the sidecar |
@@ -115,7 +116,7 @@ pub(crate) const STEPS: &[Step] = &[
     // Steps of the owner.
     step("up", 8, "", UP).both("c up -d").anywhere(),
     step("up-and-wait", 3, "!crash-loop !migration", UP).both("c up -d --wait"),
-    step("up-with-profile", 6, "profile", UP).both("c --profile tools up -d"),
+    step("up-with-profile", 6, "profile", "made runs !stopped !edited profiled").both("c --profile tools up -d"),
     step("page-up", 3, "shoal !edited", UP).both("c up -d").shoal(r#"page '"Kind": "Up", "Edit": {"Base": "REVISION"}, "Prune": false, "Pull": false'"#),
     step("page-restart", 2, "shoal made", "runs !stopped").both("c restart").shoal(r#"page '"Kind": "App", "Verb": "Restart"'"#),
     step("restart", 5, "made", "runs !stopped").both("c restart").anywhere(),
@@ -152,8 +153,8 @@ pub(crate) const STEPS: &[Step] = &[
     step("fill", 0, "made runs", "").both("c exec -T db dd if=/dev/urandom of=/data/big bs=1M count=100 conv=fsync"),
     step("usual-copies", 0, "shoal", "copies").both("c up -d").shoal("c up -d --copies 2; until_copied"),
     // The last steps.
-    step("leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("leave; plain up -d").costs(Cost::Restart),
-    step("interrupt-leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("[ \"$C\" = plain ] || interrupt leave --yes; leave; plain up -d").costs(Cost::Restart),
+    step("leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("as_advised leave").costs(Cost::Restart),
+    step("interrupt-leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("as_advised leave_twice").costs(Cost::Restart),
     // Events.
     step("JOIN", 4, "!three", "three"),
     step("REBOOT", 4, "", "").costs(Cost::Any),
