@@ -13,9 +13,13 @@ use shoal_scheduler::{
     view::{Clients, ClusterView, ServiceView, TaskView},
 };
 
-/// The services whose starting tasks take connections, each with the template of these tasks.
 #[derive(Default)]
-pub(super) struct Admission(BTreeMap<ServiceId, u64>);
+pub(super) struct Admission {
+    /// The services whose starting tasks take connections, each with the template of these tasks.
+    open: BTreeMap<ServiceId, u64>,
+    /// The services whose unhealthy tasks take none.
+    on_trial: BTreeSet<ServiceId>,
+}
 
 impl Admission {
     pub(super) fn of(view: &ClusterView, updates: &BTreeMap<String, Updates>) -> Self {
@@ -33,15 +37,22 @@ impl Admission {
         let services = services.iter().filter_map(|id| view.services.get(id));
         let admitted = services
             .filter(|one| one.spec.extras().runs_unhealthy && !is_on_trial(view, updates, one));
-        Self(admitted.map(|one| (one.id, one.template)).collect())
+        let unhealthy = tasks().filter(|task| task.report.is_unhealthy());
+        let unhealthy = unhealthy.filter_map(|task| view.services.get(&task.report.service));
+        let on_trial = unhealthy.filter(|one| is_on_trial(view, updates, one));
+        Self {
+            open: admitted.map(|one| (one.id, one.template)).collect(),
+            on_trial: on_trial.map(|one| one.id).collect(),
+        }
     }
 
     pub(super) fn admits(&self, task: &TaskView) -> bool {
-        is_starting(task) && self.0.get(&task.report.service) == Some(&task.report.template)
+        is_starting(task) && self.open.get(&task.report.service) == Some(&task.report.template)
     }
 
     pub(super) fn takes_connections(&self, task: &TaskView) -> bool {
-        task.takes_connections() || self.admits(task)
+        let is_held = task.report.is_unhealthy() && self.on_trial.contains(&task.report.service);
+        (task.takes_connections() && !is_held) || self.admits(task)
     }
 
     /// Whether the service's clients are sent to the task.
@@ -77,7 +88,10 @@ mod tests {
 
     use serde_json::json;
     use shoal_samples as samples;
-    use shoal_scheduler::{app::Trial, spec::ServiceSpec};
+    use shoal_scheduler::{
+        app::Trial,
+        spec::{Extras, ServiceSpec},
+    };
 
     use super::*;
 
@@ -135,5 +149,12 @@ mod tests {
         assert_eq!(serving(&starting, &never_healthy), [true]);
         let healthy = shop(true, &[TaskState::Running]);
         assert_eq!(serving(&healthy, &trial_of("web@1", "web@2")), [true]);
+        let mut unhealthy = healthy;
+        for task in unhealthy.tasks.values_mut() {
+            Arc::make_mut(&mut task.report).message = Extras::UNHEALTHY.to_owned();
+        }
+        assert_eq!(serving(&unhealthy, &trial_of("web@1", "web@2")), [false]);
+        assert_eq!(serving(&unhealthy, &never_healthy), [true]);
+        assert_eq!(serving(&unhealthy, &BTreeMap::new()), [true]);
     }
 }

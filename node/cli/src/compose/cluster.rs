@@ -189,8 +189,10 @@ pub(super) fn status(task: &Task) -> String {
     let (message, error) = (task.status.message.as_str(), task.status.err.as_str());
     let has_container = !task.container_id().is_empty();
     harmless(&match task.status.state.as_str() {
+        "starting" | "running" if message.contains(Extras::UNHEALTHY) => {
+            "Up (unhealthy)".to_owned()
+        }
         "running" => "Up".to_owned(),
-        "starting" if message.contains(Extras::UNHEALTHY) => "Up (unhealthy)".to_owned(),
         "starting" if has_container => "Up (health: starting)".to_owned(),
         // A container that ends at once is reported without its id.
         "complete" => "Exited (0)".to_owned(),

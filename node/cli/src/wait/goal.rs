@@ -22,6 +22,12 @@ impl Goal {
     /// Counts the slots that have reached this goal as running.
     pub(super) fn apply(self, snapshot: &mut Snapshot) {
         if self == Self::Running {
+            for service in &mut snapshot.services {
+                let unhealthy = service
+                    .waiting
+                    .extract_if(.., |slot| slot.state == "running");
+                service.running += unhealthy.count() as u64;
+            }
             return;
         }
         mark_not_started(snapshot);

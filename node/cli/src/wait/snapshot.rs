@@ -7,7 +7,7 @@ use shoal_client::{
     error::CliError,
     query::{Filters, Target},
 };
-use shoal_scheduler::spec::ServiceSpec;
+use shoal_scheduler::spec::{Extras, ServiceSpec};
 
 use super::newest::{Crashed, newest_tasks};
 use crate::{format::words::harmless, wait::EarlierUpdates};
@@ -241,7 +241,10 @@ impl ServiceSnapshot {
             .collect();
         let newest = newest_tasks(tasks, mode.replicated.is_some().then_some(wanted));
         let good = if is_job { "complete" } else { "running" };
-        let is_good = |task: &Task| task.status.state == good;
+        // The goal decides whether an unhealthy task counts.
+        let is_good = |task: &Task| {
+            task.status.state == good && !task.status.message.contains(Extras::UNHEALTHY)
+        };
         let running = match is_job {
             true if is_scheduled => 0,
             true => completed,

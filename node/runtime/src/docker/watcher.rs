@@ -321,7 +321,7 @@ impl Watcher {
         }
     }
 
-    /// The container of a Compose project goes on whatever its health is. Its task runs from the first success of its check.
+    /// The container of a Compose project goes on whatever its health is. Its task runs from the first verdict on its health.
     fn as_under_compose(
         &self,
         observed: Observed,
@@ -332,7 +332,7 @@ impl Watcher {
         if !self.launch.spec.extras().runs_unhealthy {
             return observed;
         }
-        let (mut live, has_passed) = match observed {
+        let (mut live, has_verdict) = match observed {
             Observed::Live(Change::Starting(live)) => {
                 let has_passed = probing.has_passed(docker, found, live.pid);
                 (live, has_passed)
@@ -341,7 +341,7 @@ impl Watcher {
                 probing.end();
                 // Long warnings are cut.
                 live.warnings.insert(0, Extras::UNHEALTHY.to_owned());
-                (live, false)
+                (live, true)
             }
             other => {
                 probing.end();
@@ -353,7 +353,7 @@ impl Watcher {
                 live.since = known.since;
                 Change::Running(live)
             }
-            _ if has_passed => Change::Running(live),
+            _ if has_verdict => Change::Running(live),
             _ => Change::Starting(live),
         })
     }

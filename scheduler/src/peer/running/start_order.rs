@@ -92,6 +92,10 @@ fn is_coming_back(known: &Knowledge, service: &Service, condition: Condition) ->
     let (spec, tasks) = (&service.spec, || tasks_of(known, service.record.id));
     let is_of_app = spec.labels.contains_key(ServiceSpec::DIALECT_LABEL) || spec.copies().is_some();
     let is_starting = tasks().any(|task| !task.state.is_terminal() && !task.is_halted());
+    // Under Compose, a service that fails its check keeps no other one from restarting.
+    if tasks().any(TaskReport::is_unhealthy) {
+        return false;
+    }
     let has_ended_for_good = tasks().any(|task| {
         (task.is_halted() || matches!(task.state, TaskState::Complete | TaskState::Failed))
             && task.retry_after.is_none()
@@ -121,7 +125,9 @@ fn has_reached(known: &Knowledge, service: &Service, condition: Condition) -> bo
         Condition::Started => {
             has_completed || tasks.any(|task| task.state == TaskState::Running || has_started(task))
         }
-        Condition::Healthy => tasks.any(|task| task.state == TaskState::Running),
+        Condition::Healthy => {
+            tasks.any(|task| task.state == TaskState::Running && !task.is_unhealthy())
+        }
         Condition::Completed => has_completed,
     }
 }

@@ -104,6 +104,7 @@ fn runs_well(known: &Knowledge, service: &Service) -> bool {
         return job.failed == 0;
     }
     let is_well = |task: &TaskReport| match task.state {
+        _ if task.is_unhealthy() => false,
         TaskState::Running => {
             task.restarts == 0 || known.clock.now.wall.abs_diff(task.state_at) >= STEADY
         }
