@@ -9,13 +9,14 @@ const SHORTENED: &[&str] = &[
     // Health.
     "folder port slow-check: JOIN begin restart move leave",
     "volume port quick-check: JOIN begin copies wait leave",
-    "volume front failing-check always: JOIN begin up-and-wait docker-stop leave",
+    "volume front failing-check always: JOIN begin up-and-wait copies move docker-stop leave",
     // Updates.
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",
     "folder host-network always quick-check: JOIN begin copies update-badly leave",
     // Plain Compose.
     "volume port always: JOIN begin update back-to-compose",
+    "volume port profile: JOIN begin up-with-profile stop start down-and-up leave",
     "folder port always: JOIN begin back-to-compose up-elsewhere interrupt-take-over interrupt-leave",
 ];
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use shoal_api_types::{
-    apps::request::AppRequest,
+    apps::{request::AppRequest, stopped},
     jobs::{DataJob, LeavingService},
     objects::{Service, Volume},
 };
@@ -110,6 +110,13 @@ pub(super) async fn run(
     session.out.note(&format!(
         "{name} stops, and its data and images go to {machine}. Shoal then forgets it, with its protection and its earlier versions."
     ))?;
+    if !leaving.profile_options().is_empty() {
+        // A repeated command no longer knows which services have run.
+        let command = leaving.start_command();
+        session.out.note(&format!(
+            "Some of its services have a profile, so start it with: {command}"
+        ))?;
+    }
     confirm(session, "Leave Shoal?", args.yes)?;
     tokio::select! {
         biased;
@@ -153,6 +160,22 @@ impl Leaving<'_> {
             "{} has not left yet, so don't start it with Docker Compose. To go on, type the same command again",
             self.name
         )
+    }
+
+    /// The options without which Docker Compose would leave out services that run now.
+    fn profile_options(&self) -> String {
+        let running = self
+            .services
+            .iter()
+            .filter(|one| !stopped::is_stopped(&one.spec));
+        let profiles =
+            running.filter_map(|one| self.project?.loaded.inactive.get(&one.name)?.first());
+        let profiles = BTreeSet::from_iter(profiles).into_iter();
+        String::from_iter(profiles.map(|name| format!(" --profile {name}")))
+    }
+
+    fn start_command(&self) -> String {
+        harmless(&format!("docker compose{} up -d", self.profile_options()))
     }
 
     fn folder_of(&self, volume: &str) -> Option<Folder> {
@@ -389,7 +412,7 @@ impl Leaving<'_> {
                 one.name.clone(),
                 own_machine::image_of(one, self.project).to_owned(),
             );
-            for slot in 1..=shoal_api_types::apps::stopped::replicas(spec).max(1) {
+            for slot in 1..=stopped::replicas(spec).max(1) {
                 let mounts = spec
                     .container()
                     .mounts
@@ -461,7 +484,8 @@ impl Leaving<'_> {
             ))?;
         }
         session.out.line(&harmless(&format!(
-            "{name} has left Shoal. To start it, type on {machine} in {folder}: docker compose up -d"
+            "{name} has left Shoal. To start it, type on {machine} in {folder}: {}",
+            self.start_command()
         )))
     }
 }

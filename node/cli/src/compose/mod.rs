@@ -220,10 +220,8 @@ async fn run_named(
         NamedCommand::Logs(args) => logs::run(session, name, &args).await,
         NamedCommand::Exec(args) => exec::run(session, name, args).await,
         NamedCommand::Cp(args) => cp::run(session, name, &args).await,
-        NamedCommand::Stop(args) => {
-            stopping::stop_command(session, name, &args, project.dry_run).await
-        }
-        NamedCommand::Kill(args) => stopping::kill(session, name, &args).await,
+        NamedCommand::Stop(args) => stopping::stop_command(session, project, name, &args).await,
+        NamedCommand::Kill(args) => stopping::kill(session, project, name, &args).await,
         NamedCommand::Rm(args) => down::rm(session, name, &args).await,
         NamedCommand::Events(args) => events::run(session, name, &args).await,
         NamedCommand::Images(args) => listing::images(session, name, &args).await,

@@ -87,6 +87,17 @@ impl ProjectArgs {
             .then(|| Some(self.read_folder(&[]).ok()??.folder().to_owned()))?
     }
 
+    /// The services that `stop` and its like leave alone, because the user has named neither them nor their profiles. Like Compose,
+    /// they know no profiles if `-p` comes without a file.
+    pub(super) fn inactive(&self, named: &[String]) -> BTreeSet<String> {
+        let has_files = self.given_name().is_none() || !self.file.is_empty();
+        let project = (has_files && named.is_empty()).then(|| self.read_folder(&[]).ok()?);
+        let project = project.flatten().into_iter();
+        project
+            .flat_map(|one| one.loaded.inactive.into_keys())
+            .collect()
+    }
+
     /// Reads the files, and prints their warnings. `services`: those that the user has named.
     pub(super) async fn load(
         &self,

@@ -144,15 +144,28 @@ impl Halt {
     }
 }
 
+/// The named services of a project, or else its active ones.
+async fn selected(
+    session: &Session,
+    chosen: &ProjectArgs,
+    project: &str,
+    only: &Selection,
+) -> Result<Vec<Deployed>, CliError> {
+    let mut services = Deployed::named(session, project, &only.services).await?;
+    let inactive = chosen.inactive(&only.services);
+    services.retain(|one| !inactive.contains(&one.name));
+    Ok(services)
+}
+
 pub(super) async fn stop_command(
     session: &mut Session,
+    chosen: &ProjectArgs,
     project: &str,
     args: &StopArgs,
-    is_plan: bool,
 ) -> Result<(), CliError> {
     App::ready(session, project).await?.check_idle()?;
-    let services = Deployed::named(session, project, &args.only.services).await?;
-    if !is_plan {
+    let services = selected(session, chosen, project, &args.only).await?;
+    if !chosen.dry_run {
         return stop(session, &services, args.grace.ending()).await;
     }
     let changes = waves(&services)
@@ -164,10 +177,11 @@ pub(super) async fn stop_command(
 
 pub(super) async fn kill(
     session: &mut Session,
+    chosen: &ProjectArgs,
     project: &str,
     args: &KillArgs,
 ) -> Result<(), CliError> {
-    let services = Deployed::named(session, project, &args.only.services).await?;
+    let services = selected(session, chosen, project, &args.only).await?;
     if matches!(
         args.signal.to_uppercase().trim_start_matches("SIG"),
         "KILL" | "9"
@@ -391,8 +405,9 @@ async fn renew(
             "project {name} has no services in the cluster: use shoal compose up -d"
         )));
     }
+    let inactive = args.inactive(names);
     let is_chosen = |service: &String| {
-        names.is_empty()
+        (names.is_empty() && !inactive.contains(service))
             || names.contains(service)
             || project.as_ref().is_some_and(|project| match restart {
                 Some(restart) => {
