@@ -167,13 +167,7 @@ impl ImageServer {
         if found.is_built && tagged_at > used.since.as_millis() {
             return false;
         }
-        match self
-            .find(used.image)
-            .await
-            .iter()
-            .map(|(_, used)| used.created)
-            .max()
-        {
+        match time_of_build(&self.find(used.image).await) {
             // Builds of the same second can't be told apart.
             Some(created) => {
                 created > found.created || (found.is_built && created == found.created)
@@ -234,6 +228,11 @@ impl ImageServer {
     }
 }
 
+/// When an image was built, by what its holders say. An engine that can't describe it names the later time of its pull.
+fn time_of_build(holders: &[(shoal_membership::NodeId, Found)]) -> Option<i64> {
+    holders.iter().map(|(_, one)| one.created).min()
+}
+
 /// An image with its digest, as a service has or had it.
 struct Use<'a> {
     image: &'a str,
@@ -275,6 +274,18 @@ mod tests {
         };
         assert!(found.is_of_registry("db:1@sha256:d1"));
         assert!(!found.is_of_registry("db:1@sha256:1d"));
+    }
+
+    #[test]
+    fn a_late_pull_makes_no_image_younger() {
+        let holders = [900, 100].map(|created| {
+            let found = Found {
+                created,
+                ..Found::default()
+            };
+            (shoal_membership::NodeId::from_bytes([1; 16]), found)
+        });
+        assert_eq!(time_of_build(&holders), Some(100));
     }
 
     #[test]
