@@ -32,8 +32,11 @@ use crate::{Shared, repository::ID_LENGTH};
 
 /// The host of all snapshots. With one name for all machines, restic finds the last snapshot even after a move.
 pub(crate) const HOST: &str = "shoal";
-/// Runs restic with a lower priority than the agent and the tasks.
-const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n 39 restic "$@""#;
+/// Runs restic with a lower priority than the agent.
+const PLAIN: &str = r#"echo 500 >/proc/self/oom_score_adj; exec nice -n "$NICER" restic "$@""#;
+/// What to add to the agent's niceness for the priority of tasks, and for the lowest one.
+const LIKE_TASKS: &str = "10";
+const LOWEST: &str = "39";
 /// First mounts each volume below the folder `$0`, under its name. The mounts follow no symbolic link. Otherwise, a
 /// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
 /// Temporary files are in memory, because the disk may be full.
@@ -341,6 +344,9 @@ impl Restic<'_> {
                 self.0.data_dir.join(restic_cache::FOLDER),
             )
             .env("LC_ALL", "C");
+        // An app may be down until its operation has ended, which may also wait for the lock of another run.
+        let is_awaited = self.0.apps().values().any(|app| app.operation.is_some());
+        command.env("NICER", if is_awaited { LIKE_TASKS } else { LOWEST });
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
