@@ -33,8 +33,8 @@ use crate::{
     wire::{self, Request},
 };
 
-/// How long a drill waits while the one before is cleared away.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(15);
+/// How long a drill waits for the one before, which may be an automatic one of another app.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(15 * 60);
 /// The engine may still carry out the last request of a drill that was interrupted.
 const LAST_REQUEST: Duration = Duration::from_secs(2);
 
@@ -108,7 +108,9 @@ async fn run_here(
     app: &App,
     stop: &CancellationToken,
 ) -> Result<DrillReport, Halt> {
-    let turn = timeout(TURN_WAIT_MAX, shared.drilling.lock()).await;
+    let interrupted = || Halt::Refused("the drill was interrupted".to_owned());
+    let turn = stop.run_until_cancelled(timeout(TURN_WAIT_MAX, shared.drilling.lock()));
+    let turn = turn.await.ok_or_else(interrupted)?;
     let _alone = turn.map_err(|_| {
         Halt::Refused(format!(
             "another drill is under way on {}",
@@ -122,7 +124,7 @@ async fn run_here(
     let result = tokio::select! {
         result = attempt(shared, app, &folder, &mut report) => result,
         () = sleep(TIME_MAX) => Err(Halt::Data("its images and data have not arrived within 12 hours".to_owned())),
-        () = stop.cancelled() => Err(Halt::Refused("the drill was interrupted".to_owned())),
+        () = stop.cancelled() => Err(interrupted()),
         () = app.until_machine_fails(shared) => Err(Halt::Refused("the drill has ended, because a machine has failed".to_owned())),
     };
     if matches!(result, Err(Halt::Refused(_))) {
