@@ -1,7 +1,10 @@
 //! Runs several histories in one lab. Each app takes its steps at its own pace, and all meet for each event.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     thread,
     time::Duration,
 };
@@ -16,6 +19,9 @@ use super::{
 
 /// Health is looked at this often.
 const HEALTH_PACE: Duration = Duration::from_secs(2);
+
+/// So many apps take steps at the same time. With more, outages would measure the queue for two processors.
+const APPS_AT_ONCE: usize = 7;
 
 /// How histories are run.
 #[derive(Clone, Copy, Debug)]
@@ -115,11 +121,13 @@ pub fn run(histories: &[History], settings: Settings) -> Option<Vec<Report>> {
     Some(runs.into_iter().map(|one| one.report).collect())
 }
 
-/// Does some work for all runs at once, except for those that have failed.
+/// Does some work for all runs, except for those that have failed.
 fn for_each<'a>(runs: &mut [Run<'a>], work: impl Fn(&mut Run<'a>) + Sync) {
+    let queue = Mutex::new(runs.iter_mut().filter(|one| one.goes_on()));
+    let next = || queue.lock().expect("taking a run does not panic").next();
     thread::scope(|scope| {
-        for run in runs.iter_mut().filter(|one| one.goes_on()) {
-            scope.spawn(|| work(run));
+        for _ in 0..APPS_AT_ONCE {
+            scope.spawn(|| std::iter::from_fn(next).for_each(&work));
         }
     });
 }
