@@ -80,6 +80,15 @@ const LIST: &[Accepted] = &[
         }),
     },
     Accepted {
+        name: "returning-data",
+        shoal: "After a failover, an app restarts once more when its first machine is back.",
+        compose: "It was down until then.",
+        reason: "Its data returns to its folders.",
+        covers: Covers::Difference(|moment, one| {
+            one.aspect == Aspect::Restart && moment.after.hold("copies came-home")
+        }),
+    },
+    Accepted {
         name: "first-copies",
         shoal: "The `up` that turns copies on restarts the services with data. So does a third machine's joining.",
         compose: "There are no copies.",

@@ -44,6 +44,8 @@ pub(crate) struct Progress {
     releases: Releases,
     /// The last run of the ledger's program on each side.
     runs: [String; 2],
+    /// Whether Shoal last ran it on another machine than the first.
+    was_away: bool,
 }
 
 /// A step whose commands have ended.
@@ -70,6 +72,7 @@ impl<'a> Pair<'a> {
             facts: Facts::of(&history.app),
             releases: Releases::default(),
             runs: Default::default(),
+            was_away: false,
         };
         pair.publish(&mut progress, Release::Good);
         (pair, progress)
@@ -187,6 +190,14 @@ impl<'a> Pair<'a> {
             Sight::from([(Aspect::ExitStatus, words.to_owned())])
         });
         self.add_costs(&mut sights, &taken, outages, &ledgers, &progress.runs);
+        let mut after = moment.after.clone();
+        if let Some(ledger) = &ledgers[0]
+            && std::mem::replace(&mut progress.was_away, !ledger.is_at_home)
+            && ledger.is_at_home
+        {
+            after.change("came-home");
+        }
+        moment.after = &after;
         for (index, ledger) in ledgers.into_iter().enumerate() {
             if let Some(ledger) = ledger {
                 self.add_ledger(&mut sights[index], index, &ledger, &taken);

@@ -44,6 +44,8 @@ pub(crate) struct Ledger {
     /// How often a run has not saved its last line before the next one began.
     pub(crate) kills: usize,
     pub(crate) last_start: String,
+    /// Whether its container runs on the machine with the app's folder.
+    pub(crate) is_at_home: bool,
 }
 
 impl<'a> Side<'a> {
@@ -161,12 +163,18 @@ impl<'a> Side<'a> {
             .iter()
             .any(|one| one["Labels"].to_string().contains(PASSWORD));
         sight.insert(Aspect::PasswordInLabels, leaks.to_string());
+        let at_home = self.containers(&self.home.lab.engine_api(self.first_machine()));
+        let is_at_home =
+            (at_home.iter()).any(|one| one["Labels"]["com.docker.compose.service"] == "db");
         let acknowledged = self.client.acknowledged();
         let answer = self.client.ask("");
         let mut lines = answer.as_deref().unwrap_or("no answer").lines();
         sight.insert(Aspect::Answer, lines.next().unwrap_or_default().to_owned());
         sight.insert(Aspect::Config, lines.next().unwrap_or_default().to_owned());
-        let ledger = answer.as_deref().map(|text| read(text, &acknowledged));
+        let ledger = answer.as_deref().map(|text| Ledger {
+            is_at_home,
+            ..read(text, &acknowledged)
+        });
         if facts.hold("folder") {
             let text = fs::read_to_string(self.folder().join("data/ledger")).unwrap_or_default();
             let lost = ledger.as_ref().map_or(0, |one| one.lost.len());

@@ -16,6 +16,7 @@
 //! | `profiled` | the service with a profile was started. Commands without the folder would not know that profile. |
 //! | `copies`, `three` | it has copies; the cluster has three machines |
 //! | `away` | its data may be on another machine than its folder |
+//! | `came-home` | only while a step is judged: the ledger has moved back to the machine with its folder |
 //! | `dropped-sidecar` | only while an event is judged: an engine without Shoal could not start the sidecar |
 //! | `undone`, `automatic` | its last update was undone; it has had hours for automatic updates |
 
