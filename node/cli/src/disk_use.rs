@@ -12,6 +12,8 @@ use crate::{format::table::align, restoring, session::Session};
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Less is not worth a line.
 const BYTES_MIN: u64 = 1 << 20;
+/// Less is not worth freeing.
+const ADVICE_BYTES_MIN: u64 = 1 << 30;
 const ADVICE: &str = "To free room: shoal snapshot ls, then shoal snapshot rm. shoal volume ls lists outdated copies.\nTo use another disk, set SHOAL_STORAGE_DIR for that machine's agent.\n";
 
 /// `None`: there is nothing to show, or the user may not know.
@@ -34,14 +36,17 @@ pub(crate) async fn table(session: &Session) -> Option<String> {
             .ok()?;
             let sizes = Some([used.standbys, used.snapshots, used.replicas])
                 .filter(|all| all.iter().any(|bytes| *bytes >= BYTES_MIN))?;
-            Some(format!(
-                "on {}\t{}",
-                machine.name,
-                sizes.map(size::show).join("\t")
-            ))
+            let row = format!("on {}\t{}", machine.name, sizes.map(size::show).join("\t"));
+            Some((row, sizes.iter().any(|bytes| *bytes >= ADVICE_BYTES_MIN)))
         });
-    let mut rows = Vec::from_iter(join_all(asking).await.into_iter().flatten());
+    let (mut rows, are_large): (Vec<_>, Vec<_>) =
+        join_all(asking).await.into_iter().flatten().unzip();
+    let advice = if are_large.contains(&true) {
+        ADVICE
+    } else {
+        ""
+    };
     rows.sort();
     rows.insert(0, "ROOM\tSTANDBYS\tSNAPSHOTS\tREPLICAS".to_owned());
-    (rows.len() > 1).then(|| format!("\n{}{ADVICE}", align(&rows)))
+    (rows.len() > 1).then(|| format!("\n{}{advice}", align(&rows)))
 }

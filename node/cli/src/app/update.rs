@@ -90,9 +90,20 @@ pub(super) async fn run(session: &mut Session, args: &UpdateArgs) -> Result<(), 
     if name.is_none() && !args.all {
         return list(session, &found);
     }
-    found.retain(|app| !args.all || !app.update.newer.is_empty());
+    let is_left_out = |app: &mut AppStatus| args.all && app.update.newer.is_empty();
+    let left_out = found.extract_if(.., is_left_out);
+    let skipped = Vec::from_iter(left_out.filter(|app| !app.update.skipped.is_empty()));
+    for app in &skipped {
+        let (name, offers) = (harmless(&app.name), offers(app, true));
+        session.out.note(&format!(
+            "Skipping {offers}. To update all the same: shoal app update {name}"
+        ))?;
+    }
     if found.is_empty() {
-        return session.out.line("No newer image was found");
+        return session.out.line(match skipped.is_empty() {
+            true => "No newer image was found",
+            false => "No other newer image was found",
+        });
     }
     let mut waiting = &found[..];
     each(&found, async |app| {

@@ -100,7 +100,12 @@ async fn watch(session: &mut Session, wait: &Wait, goal: Goal) -> Result<(), Cli
             break "a task does not stay up. Shoal keeps restarting it, as far as its restart policy allows".to_owned();
         }
         if stuck(&snapshot, &mut unchanged, now) {
-            break given_up("some tasks can't run", &snapshot) + &how_to_try_again(&snapshot);
+            let mut waiting = snapshot.services.iter().flat_map(|one| &one.waiting);
+            let what = match waiting.all(|slot| slot.state == "running") {
+                true => "some tasks are unhealthy",
+                false => "some tasks can't run",
+            };
+            break given_up(what, &snapshot) + &how_to_try_again(&snapshot);
         }
         if now - started >= wait.limit {
             let time = wait.limit.as_secs();

@@ -209,7 +209,11 @@ fn an_update_without_copies_respects_its_owner_and_keeps_what_a_worker_has_fetch
         app.sh("shoal app update | grep ^owned")
             .contains("(v1 to v2; was undone)")
     );
-    assert_eq!(app.sh("shoal app update --all"), "No newer image was found");
+    let said = app.sh("shoal app update --all 2>&1");
+    assert!(
+        said.contains("was undone") && said.ends_with("No other newer image was found"),
+        "{said}"
+    );
 
     release(3, "exit 1");
     app.on(1, "shoal app update owned")
