@@ -41,6 +41,11 @@ as_advised() {
 
 elsewhere() { "$LAB" run 2 "$@"; }
 
+copy_elsewhere() {
+    elsewhere mkdir -p "/srv/copy/$APP"
+    tar -c compose.yaml .env conf | elsewhere tar -x -C "/srv/copy/$APP"
+}
+
 other_machine() {
     [ "$(c ps --format '{{.Node}}' db)" = m2 ] && echo m3 || echo m2
 }

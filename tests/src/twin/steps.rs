@@ -150,6 +150,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("snapshot", 2, "shoal made", "").shoal("shoal snapshot create $APP"),
     step("drill", 4, "shoal made runs copies three !stopped !failing-check !crash-loop", "").shoal("until_copied; shoal drill $APP"),
     step("up-elsewhere", 20, "!shoal known made runs three", "").shoal("elsewhere shoal compose -p $APP up -d || true"),
+    step("up-in-copy", 20, "!shoal made runs three", "").shoal("copy_elsewhere; elsewhere shoal compose -f /srv/copy/$APP/compose.yaml up -d || true"),
     // For measurements.
     step("fill", 0, "made runs", "").both("c exec -T db dd if=/dev/urandom of=/data/big bs=1M count=100 conv=fsync"),
     step("usual-copies", 0, "shoal", "copies").both("c up -d").shoal("c up -d --copies 2; until_copied"),

@@ -16,7 +16,7 @@ const SHORTENED: &[&str] = &[
     "folder host-network always quick-check: JOIN begin copies update-badly leave",
     // Plain Compose.
     "volume port always: JOIN begin update back-to-compose",
-    "volume port profile: JOIN begin up-with-profile stop start down-and-up leave",
+    "volume port profile: JOIN begin-with-compose up-in-copy up-with-profile take-over stop start down-and-up leave",
     "folder port always: JOIN begin back-to-compose up-elsewhere interrupt-take-over interrupt-leave",
 ];
 

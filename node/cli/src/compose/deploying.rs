@@ -98,7 +98,8 @@ impl Deployment<'_> {
         let app = App::ready(session, name).await?;
         app.check_idle()?;
         let planning = self.prepare(session, &app).await?;
-        planning.takeover.check_elsewhere()?;
+        let new_name = planning.deployed.is_empty().then_some(name);
+        planning.takeover.check_elsewhere(session, new_name).await?;
         let plan = planning
             .plan(session, &self.selected, self.named, &args.recreate)
             .await?;
@@ -229,7 +230,9 @@ impl Deployment<'_> {
         plan: &StackPlan,
         existing: &[Service],
     ) -> Result<bool, CliError> {
-        let announcement = planning.takeover.announcement();
+        let announcement = planning
+            .takeover
+            .announcement(!planning.deployed.is_empty());
         let takes_over = show_switch(session, &plan.services, existing)? || announcement.is_some();
         announcement
             .iter()

@@ -4,7 +4,10 @@
 //! and the cluster forgets the app. The command keeps no state: after an interruption, the cluster still knows where the data is
 //! and what the app's files say, so the same command goes on. `node/storage/src/leaving.rs` has that machine's part.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use clap::Args;
 use shoal_api_types::{
@@ -61,6 +64,10 @@ struct Leaving<'a> {
     /// The id and the name of the machine with its folder.
     home: String,
     machine: String,
+    /// Where Docker Compose finds its data.
+    folder: Option<PathBuf>,
+    /// Whether Docker Compose needs its name as an option.
+    needs_name: bool,
 }
 
 pub(super) async fn run(
@@ -98,7 +105,15 @@ pub(super) async fn run(
         add_planned(session, project, &app, &mut services).await?;
     }
     let home = own_machine::of(project.as_ref(), &services, &cluster);
+    let is_here = cluster.is_local && home == cluster.me;
+    let folder = own_machine::folder_of_data(&name, &services)
+        // The user may have moved it.
+        .filter(|folder| !is_here || folder.exists())
+        .or_else(|| Some(project.as_ref()?.folder().to_owned()));
+    let is_named_by_folder = folder.as_ref().is_some_and(|one| one.ends_with(&name));
     let leaving = Leaving {
+        needs_name: chosen.given_name().is_some() && !is_named_by_folder,
+        folder,
         name: &name,
         project: project.as_ref(),
         services,
@@ -175,7 +190,9 @@ impl Leaving<'_> {
     }
 
     fn start_command(&self) -> String {
-        harmless(&format!("docker compose{} up -d", self.profile_options()))
+        let name = self.needs_name.then(|| format!(" -p {}", self.name));
+        let options = name.unwrap_or_default() + &self.profile_options();
+        harmless(&format!("docker compose{options} up -d"))
     }
 
     fn folder_of(&self, volume: &str) -> Option<Folder> {
@@ -274,7 +291,7 @@ impl Leaving<'_> {
             if let Err(error) = job::<serde_json::Value>(session, Some(node), &nothing).await {
                 let name = cluster.name_of(node);
                 return Some(format!(
-                    "{name} can't take part, and may need a newer Shoal: {error}"
+                    "{name} is out of reach, or needs a newer Shoal: {error}"
                 ));
             }
         }
@@ -339,13 +356,19 @@ impl Leaving<'_> {
         let cluster = Cluster::fetch(&session.client).await?;
         self.gather(session, true).await?;
         self.give_back(session, &cluster).await?;
+        if self.home == cluster.me {
+            // What is left belongs to services that Shoal has never run.
+            let rest = Takeover::find(session, name).await;
+            rest.give_back(session).await?;
+        }
         self.forget(session, has_files).await
     }
 
     /// Gives the folder the files that somebody has deployed from elsewhere. Returns whether a folder has the newest ones.
     async fn bring_files(&self, session: &mut Session) -> Result<bool, CliError> {
         let stored = Revisions::of(session, self.name).await?;
-        let project = self.project.filter(|one| !one.is_stored());
+        let is_own = |one: &&Project| self.folder.as_deref() == Some(one.folder());
+        let project = self.project.filter(|one| !one.is_stored()).filter(is_own);
         let Some(project) =
             project.filter(|one| stored.is_shared() && !stored.is_known_to(one.folder()))
         else {
@@ -468,15 +491,13 @@ impl Leaving<'_> {
             WriteArgs::default(),
         )
         .await?;
-        let mut folder = "the app's folder".to_owned();
+        let folder = self.folder.as_ref().map(|one| one.display().to_string());
+        let folder = folder.unwrap_or_else(|| "the app's folder".to_owned());
         if has_files {
             Revisions::of(session, name)
                 .await?
                 .forget(session, |_| true)
                 .await?;
-            folder = self
-                .project
-                .map_or(folder, |one| one.folder().display().to_string());
         } else {
             session.out.note(&format!(
                 "warning: the app's files were changed outside of its folder, so the cluster keeps them. First type on {machine} in that \

@@ -1,14 +1,18 @@
 //! Finds the machine with an app's folder, on which Docker Compose would go on with the app, and gives it the app's images.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use shoal_api_types::jobs::DataJob;
 use shoal_client::error::CliError;
+use shoal_compose::volume_name;
 use shoal_scheduler::spec::Folder;
 
 use super::{
     cluster::{Cluster, Deployed},
-    project::Project,
+    project::{Project, key},
 };
 use crate::{restoring::job, session::Session};
 
@@ -34,6 +38,19 @@ pub(super) fn of(project: Option<&Project>, services: &[Deployed], cluster: &Clu
         );
     let mut members = candidates.filter(|id| cluster.node(id).is_some());
     members.next().unwrap_or_else(|| cluster.me.clone())
+}
+
+/// The folder in which the app's relative paths have their data, whichever copy of its files the user has chosen.
+pub(super) fn folder_of_data(app: &str, services: &[Deployed]) -> Option<PathBuf> {
+    let mut all = services.iter().flat_map(Deployed::folders);
+    all.find_map(|(anchor, folder)| base_of(app, anchor, Path::new(&folder.path)))
+}
+
+/// The name of an anchor comes from its path below the project's folder.
+fn base_of(app: &str, anchor: &str, path: &Path) -> Option<PathBuf> {
+    let anchor = anchor.strip_suffix(Folder::FIXED).unwrap_or(anchor);
+    let is_base = |base: &&Path| volume_name(app, &key(base, path).to_string_lossy()) == anchor;
+    path.ancestors().find(is_base).map(Path::to_owned)
 }
 
 fn is_inside(folder: &Folder, project: &Project) -> bool {
@@ -78,4 +95,18 @@ pub(super) async fn name_images(
         })?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_relative_path_tells_the_folder_of_its_project() {
+        let base = |anchor: String| base_of("shop", &anchor, Path::new("/srv/shop/db/data"));
+        let relative = volume_name("shop", "db/data");
+        assert_eq!(base(relative.clone()), Some("/srv/shop".into()));
+        assert_eq!(base(relative + Folder::FIXED), Some("/srv/shop".into()));
+        assert_eq!(base(volume_name("shop", "/srv/shop/db/data")), None);
+    }
 }

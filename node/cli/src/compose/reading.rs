@@ -59,7 +59,7 @@ pub(super) struct ProjectArgs {
 }
 
 impl ProjectArgs {
-    fn given_name(&self) -> Option<String> {
+    pub(super) fn given_name(&self) -> Option<String> {
         self.project_name.clone().or_else(|| {
             std::env::var("COMPOSE_PROJECT_NAME")
                 .ok()
@@ -124,7 +124,11 @@ impl ProjectArgs {
         }
     }
 
-    async fn read(&self, session: &Session, services: &[String]) -> Result<Project, CliError> {
+    pub(super) async fn read(
+        &self,
+        session: &Session,
+        services: &[String],
+    ) -> Result<Project, CliError> {
         if !self.stored
             && self.revision.is_none()
             && let Some(project) = self.read_folder(services)?

@@ -158,10 +158,29 @@ impl Takeover {
         all.iter().any(runs)
     }
 
+    /// The services that Docker Compose runs on the agent's machine.
+    pub(super) fn running_services(&self) -> impl Iterator<Item = &str> {
+        let running = (self.containers.iter())
+            .filter(|one| runs(one) && label(one, plain::ONE_OFF_LABEL) != "True");
+        running.map(|one| label(one, SERVICE_LABEL))
+    }
+
     /// Fails if Docker Compose runs the project on another of its machines. Only there can the user see what would be taken over.
-    pub(super) fn check_elsewhere(&self) -> Result<(), CliError> {
+    /// `new_name`: that of a project without services. Any machine of the zone may be its own.
+    pub(super) async fn check_elsewhere(
+        &self,
+        session: &Session,
+        new_name: Option<&str>,
+    ) -> Result<(), CliError> {
         let mut running = self.elsewhere.iter().filter(|one| runs(one));
-        let app = running.find_map(|one| PlainApp::of(one, &one.node));
+        let mut app = running.find_map(|one| PlainApp::of(one, &one.node));
+        if let Some(name) = new_name.filter(|_| app.is_none() && !self.runs(true)) {
+            // Only admins get this list. The apps of other people have names of their own.
+            let all = session
+                .client
+                .get::<Vec<PlainApp>>("/shoal/v1/status/compose");
+            app = all.await.into_iter().flatten().find(|one| one.name == name);
+        }
         app.map_or(Ok(()), |PlainApp { name, machine, folder, command, .. }| {
             Err(CliError::failed(harmless(&format!(
                 "nothing was changed, because Docker Compose runs {name} on {machine}. To take it over, type on {machine} in {folder}: {command}"
@@ -169,13 +188,17 @@ impl Takeover {
         })
     }
 
-    /// Says which containers would be stopped. `None`: none runs.
-    pub(super) fn announcement(&self) -> Option<String> {
+    /// Says which containers would be stopped. `None`: none runs. `is_deployed`: whether Shoal has the app, too.
+    pub(super) fn announcement(&self, is_deployed: bool) -> Option<String> {
+        let data = match is_deployed {
+            true => "the data that Shoal has for this app already",
+            false => "their data",
+        };
         let running = Vec::from_iter(self.containers.iter().filter(|one| runs(one)));
         let folder = harmless(label(running.first()?, plain::FOLDER_LABEL));
         let names = Vec::from_iter(running.into_iter().map(name_of)).join(", ");
         Some(format!(
-            "Docker Compose runs this project from {folder}: {names}. Taking it over stops these containers, and continues with their data. After that, use `docker compose up` only after `shoal compose leave`."
+            "Docker Compose runs this project from {folder}: {names}. Taking it over stops these containers, and continues with {data}. After that, use `docker compose up` only after `shoal compose leave`."
         ))
     }
 

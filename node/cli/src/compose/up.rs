@@ -12,8 +12,10 @@ use super::{
     docker,
     logs::{self, LogsArgs},
     planning,
+    project::Project,
     reading::ProjectArgs,
     stopping, summary,
+    takeover::Takeover,
     waiting::{START, WaitArgs},
 };
 use crate::session::Session;
@@ -102,8 +104,8 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     args.deploy.plan |= project.dry_run;
     let named = &args.only.services;
-    let project = &project.load(session, named).await?;
-    let selected = project.selected(named, !args.no_deps);
+    let (project, wanted) = &load_with_taken_over(session, project, named).await?;
+    let selected = project.selected(wanted, !args.no_deps);
     if let Some(name) = args
         .attach
         .exit_code_from
@@ -130,6 +132,28 @@ pub(super) async fn run(
         return Ok(());
     }
     attend(session, &deployment, &args, began).await
+}
+
+/// Reads the project, and returns the names of the services to start. A takeover stops all containers of Docker Compose, so these
+/// include its services that the user has not named, or whose profiles are not active.
+async fn load_with_taken_over(
+    session: &mut Session,
+    args: &ProjectArgs,
+    named: &[String],
+) -> Result<(Project, Vec<String>), CliError> {
+    let project = args.load(session, named).await?;
+    if project.is_stored() || (named.is_empty() && project.loaded.inactive.is_empty()) {
+        return Ok((project, named.to_vec()));
+    }
+    let takeover = Takeover::find(session, project.name()).await;
+    let mut wanted = project.selected(named, false);
+    let count = wanted.len();
+    wanted.extend(takeover.running_services().filter(|name| project.has(name)));
+    if wanted.len() == count {
+        return Ok((project, named.to_vec()));
+    }
+    let wanted = Vec::from_iter(wanted.into_iter().map(str::to_owned));
+    Ok((args.read(session, &wanted).await?, wanted))
 }
 
 pub(super) async fn create(

@@ -58,7 +58,9 @@ fn no_command_starts_an_app_beside_docker_compose() {
         "{said:?}"
     );
     assert_eq!(app.sh("docker ps -qf name=twice | wc -l"), "1");
-    app.sh(&format!("c leave --yes; {compose} down"));
+    let said = app.sh("mkdir twice; cp *.y*ml twice; cd twice; shoal compose leave --yes");
+    assert!(said.contains("on m1 in /srv/twice: "), "{said}");
+    app.sh(&format!("{compose} down"));
 }
 
 #[test]
