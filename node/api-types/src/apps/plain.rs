@@ -1,6 +1,6 @@
 //! The apps that Docker Compose runs by itself on the cluster's machines.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -52,33 +52,41 @@ impl PlainApp {
         let folder = Path::new(label(FOLDER_LABEL));
         let paths = |name| {
             let all = label(name).split_terminator(',').map(Path::new);
-            Vec::from_iter(all.map(|path| {
-                let short = path.strip_prefix(folder).unwrap_or(path);
-                short.to_string_lossy()
-            }))
+            Vec::from_iter(all.map(|path| path.strip_prefix(folder).unwrap_or(path).to_owned()))
         };
-        let (files, variables) = (paths(FILES_LABEL), paths(VARIABLES_LABEL));
-        let mut command = "sudo shoal compose".to_owned();
-        let mut add = |option, value: &str| command += &format!(" {option} {}", quoted(value));
-        if !folder.ends_with(name) {
-            add("-p", name);
-        }
-        if !files
-            .iter()
-            .all(|file| USUAL_FILES.contains(&file.replace(".override.", ".").as_str()))
-        {
-            files.iter().for_each(|file| add("-f", file));
-        }
-        if variables != [".env"] {
-            variables.iter().for_each(|file| add("--env-file", file));
-        }
+        let named = (!folder.ends_with(name)).then(|| format!(" -p {}", quoted(name)));
+        let options =
+            named.unwrap_or_default() + &file_options(&paths(FILES_LABEL), &paths(VARIABLES_LABEL));
         Some(Self {
             name: name.clone(),
             machine: machine.to_owned(),
             folder: folder.display().to_string(),
-            command: command + " up -d",
+            command: format!("sudo shoal compose{options} up -d"),
         })
     }
+}
+
+/// The options with which Compose reads these files, if it is typed in the project's folder. Paths start at that folder.
+#[doc(hidden)]
+#[must_use]
+pub fn file_options(files: &[PathBuf], variables: &[PathBuf]) -> String {
+    let mut options = String::new();
+    let mut add = |option, value: &Path| {
+        options += &format!(" {option} {}", quoted(&value.to_string_lossy()));
+    };
+    let is_usual = |file: &PathBuf| {
+        USUAL_FILES.contains(&file.to_string_lossy().replace(".override.", ".").as_str())
+    };
+    if !files.iter().all(is_usual) {
+        files.iter().for_each(|file| add("-f", file));
+    }
+    if (files.first()).is_some_and(|file| file.parent() != Some(Path::new(""))) {
+        add("--project-directory", Path::new("."));
+    }
+    if variables != [Path::new(".env")] {
+        variables.iter().for_each(|file| add("--env-file", file));
+    }
+    options
 }
 
 /// A word for a shell. Whoever builds an image can choose its labels.
@@ -122,6 +130,11 @@ mod tests {
                 FILES_LABEL,
                 "/srv/shop/compose.yaml,/etc/a;b.yml",
                 " -f compose.yaml -f '/etc/a;b.yml'",
+            ),
+            (
+                FILES_LABEL,
+                "/etc/shop.yml",
+                " -f /etc/shop.yml --project-directory .",
             ),
             (PROJECT_LABEL, "store", " -p store"),
             (VARIABLES_LABEL, "/srv/shop/.env", ""),

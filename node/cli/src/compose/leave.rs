@@ -11,7 +11,7 @@ use std::{
 
 use clap::Args;
 use shoal_api_types::{
-    apps::{request::AppRequest, stopped},
+    apps::{plain, request::AppRequest, stopped},
     jobs::{DataJob, LeavingService},
     objects::{Service, Volume},
 };
@@ -68,6 +68,8 @@ struct Leaving<'a> {
     folder: Option<PathBuf>,
     /// Whether Docker Compose needs its name as an option.
     needs_name: bool,
+    /// The options that name its files.
+    file_options: String,
 }
 
 pub(super) async fn run(
@@ -113,6 +115,7 @@ pub(super) async fn run(
     let is_named_by_folder = folder.as_ref().is_some_and(|one| one.ends_with(&name));
     let leaving = Leaving {
         needs_name: chosen.given_name().is_some() && !is_named_by_folder,
+        file_options: file_options(session, &name, project.as_ref()).await,
         folder,
         name: &name,
         project: project.as_ref(),
@@ -132,12 +135,23 @@ pub(super) async fn run(
             "Some of its services have a profile, so start it with: {command}"
         ))?;
     }
+    if chosen.dry_run {
+        return session.out.note("Nothing was changed.");
+    }
     confirm(session, "Leave Shoal?", args.yes)?;
     tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => Err(CliError::Interrupted(leaving.advice())),
         left = leaving.carry_out(session, &app, is_running) => left.map_err(|error| CliError::failed(format!("{error}\n{}", leaving.advice()))),
     }
+}
+
+/// Goes by the last `up`, because Docker Compose would run another version with other files.
+async fn file_options(session: &Session, name: &str, project: Option<&Project>) -> String {
+    let deployed = revisions::open(session, name, None).await.ok().flatten();
+    let files = (deployed.map(|one| one.files)).or_else(|| Some(project?.files.borrow().clone()));
+    let options = files.map(|files| plain::file_options(&files.compose_files, &files.env_files));
+    options.unwrap_or_default()
 }
 
 /// Adds the services of the files that the cluster does not have, as after `down`.
@@ -191,7 +205,7 @@ impl Leaving<'_> {
 
     fn start_command(&self) -> String {
         let name = self.needs_name.then(|| format!(" -p {}", self.name));
-        let options = name.unwrap_or_default() + &self.profile_options();
+        let options = name.unwrap_or_default() + &self.file_options + &self.profile_options();
         harmless(&format!("docker compose{options} up -d"))
     }
 

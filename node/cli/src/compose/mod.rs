@@ -163,6 +163,7 @@ impl ComposeCommand {
                 | Self::Create(_)
                 | Self::Scale(_)
                 | Self::Down(_)
+                | Self::Leave(_)
                 | Self::Start(_)
                 | Self::Restart(_)
                 | Self::Named(NamedCommand::Stop(_) | NamedCommand::Undo { .. })

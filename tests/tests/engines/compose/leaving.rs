@@ -64,6 +64,24 @@ fn no_command_starts_an_app_beside_docker_compose() {
 }
 
 #[test]
+fn the_advised_command_starts_the_app_with_the_files_of_its_last_up() {
+    let Some((compose, turn)) = docker_compose().zip(Turn::take()) else {
+        return;
+    };
+    let app = App::new(turn.lab(), "files", "services: {db: {IDLE}}");
+    app.sh(
+        "echo 'services: {db: {environment: {WORD: $WORD}}}' >'real one.yml'; echo WORD=real >real.env
+        c -f *compose.y*ml -f 'real one.yml' --env-file real.env up -d; c leave --dry-run --yes",
+    );
+    assert_eq!(app.sh("c exec -T db sh -c 'echo $WORD'"), "real");
+    let options = app.sh("c leave --yes | sed -n 's/.*: docker compose//p'");
+    app.sh(&format!("{compose} {options}"));
+    let word = app.sh(&format!("{compose} exec -T db sh -c 'echo $WORD'"));
+    app.sh(&format!("{compose} down -t 0"));
+    assert_eq!(word, "real");
+}
+
+#[test]
 fn an_app_leaves_with_every_write_although_the_command_and_a_machine_die() {
     let Some((compose, turn)) = docker_compose().zip(Turn::take()) else {
         return;
