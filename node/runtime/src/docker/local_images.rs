@@ -107,6 +107,14 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Option<ImageInspect>, Er
     }
 }
 
+/// Unlike an id in containerd's store, this hash does not depend on the parts for other processors.
+fn content_of(image: &ImageInspect) -> Option<String> {
+    let layers = image.root_fs.as_ref()?.layers.as_ref()?;
+    // A `Value` has sorted keys.
+    let all = serde_json::to_value((layers, &image.config)).ok()?;
+    Some(blake3::hash(all.to_string().as_bytes()).to_string())
+}
+
 /// Finds the image of a service. Returns its name on the engine, too.
 pub(super) async fn find(
     docker: &Docker,
@@ -192,10 +200,20 @@ impl EngineImages {
         }))
     }
 
-    /// The version that an image of this engine names in its labels.
-    pub async fn version_of(&self, image: &LocalImage) -> Option<String> {
-        let found = inspect(&self.docker, &image.name).await.ok()??;
-        found.config?.labels?.remove(VERSION_LABEL)
+    /// The version that an image of this engine names in its labels, and a hash of its layers and settings.
+    pub async fn version_and_content(
+        &self,
+        image: &LocalImage,
+    ) -> (Option<String>, Option<String>) {
+        let Ok(Some(found)) = inspect(&self.docker, &image.name).await else {
+            return (None, None);
+        };
+        let content = content_of(&found);
+        let labels = found.config.and_then(|config| config.labels);
+        (
+            labels.and_then(|mut all| all.remove(VERSION_LABEL)),
+            content,
+        )
     }
 
     /// The engine's events about images from now on: each action, with a name or the id of its image.

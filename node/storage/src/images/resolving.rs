@@ -125,8 +125,8 @@ impl ImageServer {
         .or_else(|| last_use(&view, &name, |spec| namespace::of(&spec.name) == namespace));
         if let Some(used) = used {
             let digest = ImageName::of(used.image).digest?;
-            let (is_older, is_left) = match &named {
-                Some((_, found)) if digest != found.digest => {
+            let (is_older, is_needless) = match &named {
+                Some((node, found)) if digest != found.digest => {
                     let tagged_at =
                         async { Some(self.engine.images()?.image(image).await.ok()??.tagged_at) }
                             .await
@@ -134,11 +134,15 @@ impl ImageServer {
                     let is_left = former.iter().any(|one| {
                         one.image.ends_with(&found.digest) && tagged_at <= one.until.into()
                     });
-                    (self.is_outdated(found, tagged_at, &used).await, is_left)
+                    let holders = self.find(used.image).await;
+                    let is_same = has_same_content(found, &holders)
+                        && runs_only_on_processor_of(&view, *node, used.image);
+                    let is_older = is_outdated(found, tagged_at, &used, &holders);
+                    (is_older, is_left || is_same)
                 }
                 _ => (false, false),
             };
-            if named.is_none() || is_older || is_left {
+            if named.is_none() || is_older || is_needless {
                 return Some(Resolved {
                     digest: digest.to_owned(),
                     source: used.source,
@@ -160,21 +164,6 @@ impl ImageServer {
                 .filter(|(created, _)| *created > found.created)
                 .map(|(_, node)| self.calls.name_of(node)),
         })
-    }
-
-    /// Whether a version would downgrade a service. A user asks for an older build by giving it the name again.
-    async fn is_outdated(&self, found: &Found, tagged_at: u128, used: &Use<'_>) -> bool {
-        if found.is_built && tagged_at > used.since.as_millis() {
-            return false;
-        }
-        match time_of_build(&self.find(used.image).await) {
-            // Builds of the same second can't be told apart.
-            Some(created) => {
-                created > found.created || (found.is_built && created == found.created)
-            }
-            // The machines with the service's version are down.
-            None => found.is_built && found.created.unsigned_abs() < used.since.as_secs(),
-        }
     }
 
     /// The volumes that an image declares. `None`: no manager has the image.
@@ -226,6 +215,48 @@ impl ImageServer {
         all.extend(own.map(|found| (me, found)));
         all
     }
+}
+
+/// Whether a version would downgrade a service. A user asks for an older build by giving it the name again.
+fn is_outdated(
+    found: &Found,
+    tagged_at: u128,
+    used: &Use<'_>,
+    holders: &[(shoal_membership::NodeId, Found)],
+) -> bool {
+    if found.is_built && tagged_at > used.since.as_millis() {
+        return false;
+    }
+    match time_of_build(holders) {
+        // Builds of the same second can't be told apart.
+        Some(created) => created > found.created || (found.is_built && created == found.created),
+        // The machines with the service's version are down.
+        None => found.is_built && found.created.unsigned_abs() < used.since.as_secs(),
+    }
+}
+
+/// Whether a pull has brought another digest for what these holders have, because only the parts for other processors are new.
+fn has_same_content(pulled: &Found, holders: &[(shoal_membership::NodeId, Found)]) -> bool {
+    let mut all = holders.iter().map(|(_, one)| one);
+    !pulled.is_built
+        && all
+            .clone()
+            .all(|one| one.architecture == pulled.architecture)
+        && all.any(|one| one.content.is_some() && one.content == pulled.content)
+}
+
+fn runs_only_on_processor_of(
+    view: &ClusterView,
+    node: shoal_membership::NodeId,
+    image: &str,
+) -> bool {
+    let processor = |node| view.nodes.get(&node).map(|one| &one.facts.architecture);
+    let mut tasks = view.tasks.values().filter(|task| {
+        let service = view.services.get(&task.report.service);
+        !task.report.state.is_terminal()
+            && service.is_some_and(|one| one.spec.container().image == image)
+    });
+    tasks.all(|task| processor(task.node) == processor(node))
 }
 
 /// When an image was built, by what its holders say. An engine that can't describe it names the later time of its pull.
@@ -286,6 +317,28 @@ mod tests {
             (shoal_membership::NodeId::from_bytes([1; 16]), found)
         });
         assert_eq!(time_of_build(&holders), Some(100));
+    }
+
+    #[test]
+    fn a_pull_is_the_same_image_only_if_no_holder_has_it_for_another_processor() {
+        let found = |architecture: &str, content: Option<&str>| Found {
+            architecture: architecture.to_owned(),
+            content: content.map(str::to_owned),
+            ..Found::default()
+        };
+        let is_same = |pulled, held: &[Found]| {
+            let node = shoal_membership::NodeId::from_bytes([1; 16]);
+            let holders = Vec::from_iter(held.iter().map(|one| (node, one.clone())));
+            has_same_content(&found("amd64", pulled), &holders)
+        };
+        let [own, unknown] = [Some("a"), None].map(|content| found("amd64", content));
+        assert!(is_same(Some("a"), &[unknown.clone(), own.clone()]));
+        assert!(!is_same(
+            Some("a"),
+            &[own.clone(), found("arm64", Some("c"))]
+        ));
+        assert!(!is_same(Some("b"), &[own]));
+        assert!(!is_same(None, &[unknown]));
     }
 
     #[test]

@@ -98,6 +98,8 @@ pub(super) struct Found {
     pub(super) origin: Option<Origin>,
     /// The version in its labels.
     pub(super) version: Option<String>,
+    /// A hash of its layers and settings. Older nodes don't tell it.
+    pub(super) content: Option<String>,
 }
 
 impl Found {
