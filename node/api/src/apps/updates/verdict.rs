@@ -37,7 +37,7 @@ pub(super) struct Watch {
     silent: BTreeSet<String>,
     /// The names of the services that were unhealthy before it.
     unhealthy: BTreeSet<String>,
-    /// The services that kept crashing before it. Going back would not mend them.
+    /// The services that had crashed before it, and had not recovered. Going back would not mend them.
     crashing: BTreeSet<ServiceId>,
     /// The services that have had a container, each with its machine.
     started: BTreeSet<(ServiceId, NodeId)>,
@@ -101,7 +101,7 @@ impl Watch {
         now: Duration,
     ) -> Self {
         let failures = failures::all(view, now).into_values();
-        let crashing = failures.filter(|one| one.is_failing && one.restarts >= CRASHES_MAX);
+        let crashing = failures.filter(|one| one.is_failing);
         let silent = sites.iter().filter(|site| site.answer == Answer::No);
         Self {
             old: view.tasks.keys().map(|key| key.task).collect(),
@@ -317,6 +317,16 @@ mod tests {
         assert_eq!([app.at(100), app.at(160)], [None, Some(Verdict::Good)]);
         app.set(DB, TaskState::Failed, 4);
         assert!(matches!(app.at(161), Some(Verdict::Bad(_))));
+    }
+
+    #[test]
+    fn a_crash_loop_that_has_just_begun_does_not_fail_a_version() {
+        let mut app = App::new();
+        app.set(DB, TaskState::Running, 0);
+        app.set(WEB, TaskState::Failed, 1);
+        app.1 = Watch::begin(&app.0, &[], &BTreeSet::new(), Duration::ZERO);
+        app.set(WEB, TaskState::Failed, 9);
+        assert_eq!([app.at(100), app.at(160)], [None, Some(Verdict::Good)]);
     }
 
     #[test]
