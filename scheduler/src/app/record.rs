@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Ending, Operation, Outcome, Protection, Step, Version, version};
+use super::{Ending, Operation, OperationKind, Outcome, Protection, Step, Version, version};
 
 const OUTCOMES_MAX: usize = 8;
 const IMAGES_MAX: usize = 128;
@@ -44,6 +44,9 @@ pub struct FormerImage {
     pub image: String,
     /// Until when, in milliseconds since 1970.
     pub until: u64,
+    /// Whether it has only gone with its services. They get it again when they return.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_removed: bool,
 }
 
 impl AppRecord {
@@ -143,12 +146,15 @@ impl AppRecord {
             }
             self.former_images
                 .retain(|one| !commit.left_images.contains(&one.image));
-            self.former_images.extend(
-                commit
-                    .left_images
-                    .into_iter()
-                    .map(|image| FormerImage { image, until: now }),
-            );
+            for former in &mut self.former_images {
+                former.was_removed &= kind != OperationKind::Undo;
+            }
+            let left = commit.left_images.into_iter().map(|image| FormerImage {
+                image,
+                until: now,
+                was_removed: kind == OperationKind::Down,
+            });
+            self.former_images.extend(left);
         }
         if ending == Ending::Done {
             self.last_number = self.highest_number();

@@ -14,6 +14,7 @@ const SHORTENED: &[&str] = &[
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",
     "volume port always pull-always two-platforms: JOIN begin update-other-platform up up@2 pull-and-up leave",
+    "folder port unless-stopped profile: JOIN begin up-with-profile pull-and-up down-one-and-up down-and-up leave",
     "folder host-network always quick-check: JOIN begin copies update-badly leave",
     // Plain Compose.
     "volume port always: JOIN begin update back-to-compose",

@@ -6,7 +6,10 @@ use shoal_scheduler::{
     spec::{ServiceSpec, check_image, namespace},
     view::ClusterView,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{
     ImageServer,
@@ -111,18 +114,20 @@ impl ImageServer {
                 .iter()
                 .filter(|one| ImageName::of(&one.image).tagged() == name.tagged()),
         );
-        let used = last_use(&view, &name, |spec| {
+        let mut own = uses(&view, &name, |spec| {
             app.is_some() && app::name_of(spec) == app
-        })
-        .or_else(|| {
-            former.last().map(|last| Use {
-                image: &last.image,
-                since: Duration::from_millis(last.until),
-                source: "that the app has last run".to_owned(),
-            })
-        })
-        // People of other namespaces could give the name the digest of any image.
-        .or_else(|| last_use(&view, &name, |spec| namespace::of(&spec.name) == namespace));
+        });
+        let removed = former.iter().filter(|one| one.was_removed);
+        own.extend(removed.map(|one| Use::of_former(one)));
+        let used = (self
+            .newest(own, named.as_ref().map(|(_, found)| found))
+            .await)
+            .or_else(|| Some(Use::of_former(former.last()?)))
+            // People of other namespaces could give the name the digest of any image.
+            .or_else(|| {
+                let others = uses(&view, &name, |spec| namespace::of(&spec.name) == namespace);
+                others.into_iter().max_by_key(|one| one.since)
+            });
         if let Some(used) = used {
             let digest = ImageName::of(used.image).digest?;
             let (is_older, is_needless) = match &named {
@@ -164,6 +169,27 @@ impl ImageServer {
                 .filter(|(created, _)| *created > found.created)
                 .map(|(_, node)| self.calls.name_of(node)),
         })
+    }
+
+    /// Services with one name for their image have different versions if an `up` has left some out. None may go back to an older one.
+    /// `named`: the version that has the name now.
+    async fn newest<'a>(&self, mut uses: Vec<Use<'a>>, named: Option<&Found>) -> Option<Use<'a>> {
+        let (images, mut times) = (
+            BTreeSet::from_iter(uses.iter().map(|one| one.image)),
+            BTreeMap::new(),
+        );
+        for image in images.iter().filter(|_| images.len() > 1) {
+            times.insert(*image, time_of_build(&self.find(image).await));
+        }
+        // The machines with a version may be down.
+        if times.values().any(Option::is_none) {
+            times.clear();
+        }
+        uses.sort_by_key(|one| {
+            let is_named = named.is_some_and(|found| one.image.ends_with(&found.digest));
+            (times.get(one.image), one.since, is_named)
+        });
+        uses.pop()
     }
 
     /// The volumes that an image declares. `None`: no manager has the image.
@@ -273,23 +299,33 @@ struct Use<'a> {
     source: String,
 }
 
-/// Of some services, the one that was last given a digest for this name.
-fn last_use<'a>(
+impl<'a> Use<'a> {
+    fn of_former(former: &'a app::FormerImage) -> Self {
+        Self {
+            image: &former.image,
+            since: Duration::from_millis(former.until),
+            source: "that the app has last run".to_owned(),
+        }
+    }
+}
+
+/// The digests that some services have for this name.
+fn uses<'a>(
     view: &'a ClusterView,
     name: &ImageName<'_>,
     counts: impl Fn(&ServiceSpec) -> bool,
-) -> Option<Use<'a>> {
+) -> Vec<Use<'a>> {
     let users = view.services.values().filter(|service| {
         let used = ImageName::of(&service.spec.container().image);
         counts(&service.spec) && used.digest.is_some() && used.tagged() == name.tagged()
     });
     users
-        .max_by_key(|service| service.updated_at)
         .map(|service| Use {
             image: &service.spec.container().image,
             since: service.updated_at,
             source: format!("of service {}", service.spec.name),
         })
+        .collect()
 }
 
 #[cfg(test)]

@@ -240,6 +240,14 @@ fn an_app_without_data_goes_back_to_its_former_image() {
         record(&world, 0).former_images.last().map(|one| &one.image),
         Some(&images[1])
     );
+
+    // An image that has only gone with its services is still the app's version, unlike one that was undone.
+    carry_out(&mut world, 0, |peer| SHOP.down(peer));
+    let former = record(&world, 0).former_images.iter();
+    assert_eq!(
+        Vec::from_iter(former.map(|one| (&one.image, one.was_removed))),
+        [(&images[1], false), (&images[0], true)]
+    );
 }
 
 #[test]
