@@ -125,7 +125,8 @@ pub(crate) const STEPS: &[Step] = &[
     step("start", 8, "made stopped", "runs !stopped").both("c start").anywhere(),
     step("down", 2, "made", "!made !runs").both("c down").anywhere(),
     step("down-and-up", 3, "made", UP).both("c down; c up -d"),
-    step("down-one-and-up", 2, "made", UP).both("c down db; c up -d"),
+    // If no other container runs, Compose removes the network, and can't start those that it has kept.
+    step("down-one-and-up", 2, "made runs !stopped !migration !crash-loop", UP).both("c down db; c up -d"),
     step("docker-stop", 3, "made runs", "!runs stopped halted").both("docker stop $APP-db-1").anywhere(),
     step("docker-stop-front", 6, "made front", "stopped halted").both("docker stop $APP-web-1").anywhere(),
     step("docker-restart", 2, "made runs !sidecar", "").both("docker restart $APP-db-1").anywhere(),
