@@ -3,6 +3,11 @@
 c() { $C "$@"; }
 plain() { DOCKER_HOST=$ENGINE $COMPOSE "$@"; }
 
+# The container of a service. An interrupted `docker compose up` can leave it a temporary name.
+container() {
+    if [ "$C" = plain ]; then plain ps -aq "$1"; else echo "$APP-$1-1"; fi
+}
+
 # Presses Ctrl-C a moment after the start of a command.
 interrupt() {
     if [ "$C" = plain ]; then

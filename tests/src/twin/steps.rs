@@ -127,9 +127,9 @@ pub(crate) const STEPS: &[Step] = &[
     step("down-and-up", 3, "made", UP).both("c down; c up -d"),
     // If no other container runs, Compose removes the network, and can't start those that it has kept.
     step("down-one-and-up", 2, "made runs !stopped !migration !crash-loop", UP).both("c down db; c up -d"),
-    step("docker-stop", 3, "made runs", "!runs stopped halted").both("docker stop $APP-db-1").anywhere(),
-    step("docker-stop-front", 6, "made front", "stopped halted").both("docker stop $APP-web-1").anywhere(),
-    step("docker-restart", 2, "made runs !sidecar", "").both("docker restart $APP-db-1").anywhere(),
+    step("docker-stop", 3, "made runs", "!runs stopped halted").both("docker stop $(container db)").anywhere(),
+    step("docker-stop-front", 6, "made front", "stopped halted").both("docker stop $(container web)").anywhere(),
+    step("docker-restart", 2, "made runs !sidecar", "").both("docker restart $(container db)").anywhere(),
     step("edit-env", 2, "", "edited").both("sed -i s/^WORD=.*/WORD=word-$N/ .env"),
     step("edit-env-and-up", 4, "", UP).both("sed -i s/^WORD=.*/WORD=word-$N/ .env; c up -d"),
     step("edit-file-and-up", 3, "", UP).both("sed -i s/edition-[0-9]*/edition-$N/ compose.yaml; c up -d"),
