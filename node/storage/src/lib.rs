@@ -185,7 +185,7 @@ struct Shared {
     volumes_folder: Mutex<Option<PathBuf>>,
     /// The volumes that a copy could not read, each with the file that has failed.
     bad_files: Mutex<BTreeMap<String, PathBuf>>,
-    watched_mounts: tokio::sync::Mutex<Vec<edits::publishing::Watched>>,
+    watched_mounts: tokio::sync::Mutex<Vec<edits::watched::Watched>>,
     /// The ids of the edits that this node's tasks have.
     applied_edits: watch::Sender<BTreeSet<String>>,
 }

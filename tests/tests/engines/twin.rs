@@ -16,6 +16,8 @@ const SHORTENED: &[&str] = &[
     "volume port always pull-always two-platforms: JOIN begin update-other-platform up up@2 pull-and-up leave",
     "folder port unless-stopped profile: JOIN begin up-with-profile pull-and-up down-one-and-up down-and-up leave",
     "folder host-network always quick-check: JOIN begin copies update-badly leave",
+    // Edits of a config, with `up` on other machines.
+    "folder port read-only-config: JOIN begin down@2 edit-config up@3 edit-config up@2 edit-config leave",
     // Plain Compose.
     "volume port always: JOIN begin update back-to-compose",
     "volume port profile: JOIN begin-with-compose up-in-copy up-with-profile take-over stop start down-and-up leave",

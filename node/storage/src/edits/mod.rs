@@ -1,6 +1,7 @@
 //! Brings [edits](shoal_api_types::apps::edit) of small read-only mounts to the running containers.
 
 pub(crate) mod publishing;
+pub(crate) mod watched;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

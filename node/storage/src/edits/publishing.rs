@@ -1,41 +1,30 @@
 //! Watches the sources of mounts on this machine, and stores their changes in the cluster.
 //!
 //! Only a client with the rights of this machine names the paths, so no spec can make the agent read a file. Only a change
-//! counts as an edit, so the old folder of a machine that returns undoes nothing.
+//! counts as an edit, so the old folder of a machine that returns undoes nothing. A folder stays the source while its app is
+//! down, and after a deployment of the same files from elsewhere.
 
 use std::{collections::BTreeSet, fs, io, path::Path, time::Duration};
 
 use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
 use shoal_api_types::{
     apps::edit::{Edit, MountSource},
     bundle,
     jobs::DataJob,
 };
-use shoal_scheduler::view::ClusterView;
+use shoal_scheduler::view::{ClusterView, FileView};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ARRIVAL_TIME_MAX;
+use super::{
+    ARRIVAL_TIME_MAX,
+    watched::{Standing, Watched},
+};
 use crate::{Storage, files, vault};
 
 const FILE: &str = "watched-mounts.json";
 const PACE: Duration = Duration::from_secs(2);
 /// Each edit goes to all machines. So the pause doubles up to this while a file keeps changing.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Watched {
-    source: MountSource,
-    /// The hash of the files at the last look. `None`: there was none yet.
-    hash: Option<String>,
-    /// Whether the app has run with other files since then. Changes of that time are no edits, even after an undo.
-    #[serde(default)]
-    was_replaced: bool,
-    /// The last look, if it has found a change, and the pause after it.
-    #[serde(skip)]
-    rest: Option<(Instant, Duration)>,
-}
 
 pub(crate) fn load(data_dir: &Path) -> Vec<Watched> {
     serde_json::from_slice(&fs::read(data_dir.join(FILE)).unwrap_or_default()).unwrap_or_default()
@@ -55,19 +44,8 @@ impl Storage {
             self.0.watched_mounts.lock().await,
             self.0.view.borrow().clone(),
         );
-        all.retain(|old| {
-            old.source
-                .secret
-                .parse()
-                .is_ok_and(|id| view.secrets.contains_key(&id))
-                && sources.iter().all(|new| new.secret != old.source.secret)
-        });
-        all.extend(sources.into_iter().map(|source| Watched {
-            source,
-            hash: None,
-            was_replaced: false,
-            rest: None,
-        }));
+        all.retain(|old| old.stays_beside(&sources, &view));
+        all.extend(sources.into_iter().map(Watched::new));
         drop(all);
         self.flush_edits().await;
     }
@@ -86,15 +64,34 @@ impl Storage {
             return;
         }
         let mut has_changed = false;
+        let mut taken = BTreeSet::from_iter(all.iter().map(|one| one.source.secret.clone()));
         for one in all.iter_mut() {
-            if !one.source.is_mounted(&view) {
-                has_changed |=
-                    !view.secrets.is_empty() && !std::mem::replace(&mut one.was_replaced, true);
-            } else if is_urgent
-                || one
-                    .rest
-                    .is_none_or(|(since, pause)| since.elapsed() >= pause)
-            {
+            let counts = match one.standing(&view) {
+                Standing::Mounted => {
+                    has_changed |= one.note_use(&view);
+                    true
+                }
+                Standing::Stored => !one.was_replaced,
+                Standing::Replaced(Some(secret)) if !taken.contains(&secret.id.to_string()) => {
+                    let is_same = self.has_same_files(one, secret).await;
+                    if is_same == Some(true) {
+                        one.source.secret = secret.id.to_string();
+                        taken.insert(one.source.secret.clone());
+                        one.note_use(&view);
+                        has_changed = true;
+                    } else if is_same == Some(false) {
+                        has_changed |= one.note_replacement();
+                    }
+                    is_same == Some(true)
+                }
+                Standing::Replaced(_) => {
+                    has_changed |= !view.secrets.is_empty() && one.note_replacement();
+                    false
+                }
+                Standing::Unused => false,
+            };
+            let is_due = (one.rest).is_none_or(|(since, pause)| since.elapsed() >= pause);
+            if counts && (is_urgent || is_due) {
                 has_changed |= self.look_at(&view, one).await;
             }
         }
@@ -108,6 +105,18 @@ impl Storage {
                 tracing::warn!(%error, "can't record which mounts are watched for edits");
             }
         }
+    }
+
+    /// Whether a secret has the files of the last look, as after an `up` from the stored files. `None`: it can't be opened now.
+    async fn has_same_files(&self, watched: &mut Watched, secret: &FileView) -> Option<bool> {
+        let id = Some(secret.id.to_string());
+        if watched.rival == id {
+            return Some(false);
+        }
+        let value = self.open_secret(secret).await.ok()?;
+        let is_same = watched.hash == Some(blake3::hash(&value).to_string());
+        watched.rival = id.filter(|_| !is_same);
+        Some(is_same)
     }
 
     /// Returns whether it has dealt with a change.
@@ -160,8 +169,12 @@ impl Storage {
             .is_some_and(|(edit, _)| edit.trouble.is_some());
         let known = last
             .map(|(_, secret)| secret)
-            .or(view.secrets.get(&source.secret.parse().ok()?))?;
-        let known = self.open_secret(known).await.ok();
+            .or(view.secrets.get(&source.secret.parse().ok()?));
+        // After `down`, the secret is gone.
+        let known = match known {
+            Some(secret) => self.open_secret(secret).await.ok(),
+            None => None,
+        };
         if !had_trouble && packed.as_ref() == known.as_deref() {
             return Some(());
         }
