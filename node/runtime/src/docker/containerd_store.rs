@@ -8,6 +8,8 @@ use bollard::{
     query_parameters::ListImagesOptionsBuilder,
 };
 
+use super::memo::Memo;
+
 const CONFIGURATION: &str = "/etc/containerd/config.toml";
 const DEFAULT_ROOT: &str = "/var/lib/containerd";
 
@@ -78,17 +80,23 @@ async fn manifests(
     repository: &str,
     image: &ImageInspect,
 ) -> Vec<ImageManifestSummary> {
-    let options = ListImagesOptionsBuilder::default()
-        .manifests(true)
-        .filters(&HashMap::from([("reference", vec![repository])]));
-    let listed = docker
-        .list_images(Some(options.build()))
+    // The engine looks at all its images for a list, and an `up` asks dozens of times.
+    static KNOWN: Memo<Vec<ImageManifestSummary>> = Memo::new();
+    let listing = async {
+        let options = ListImagesOptionsBuilder::default()
+            .manifests(true)
+            .filters(&HashMap::from([("reference", vec![repository])]));
+        let listed = docker.list_images(Some(options.build())).await.ok()?;
+        let mut same = (listed.into_iter()).filter(|one| Some(&one.id) == image.id.as_ref());
+        same.next()?.manifests
+    };
+    // A pull that brings further parts changes the time or the size.
+    let tagged_at = image.metadata.as_ref().map(|one| &one.last_tag_time);
+    let key = format!("{repository} {:?}", (&image.id, tagged_at, image.size));
+    KNOWN
+        .get_or(key, Box::pin(listing))
         .await
-        .unwrap_or_default();
-    let same = listed
-        .into_iter()
-        .filter(|one| Some(&one.id) == image.id.as_ref());
-    same.filter_map(|one| one.manifests).flatten().collect()
+        .unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -3,8 +3,6 @@
 //! With containerd's store, a pull skips the layers that another image has unpacked, even if that image has them in
 //! another compression, as one from another node does. See <https://github.com/moby/moby/issues/49784>.
 
-use std::collections::BTreeMap;
-
 use bollard::{
     Docker,
     errors::Error,
@@ -12,14 +10,11 @@ use bollard::{
     query_parameters::RemoveContainerOptionsBuilder,
 };
 use serde_json::Value;
-use tokio::sync::Mutex;
 
-use super::labels;
-
-const IMAGES_MAX: usize = 256;
+use super::{labels, memo::Memo};
 
 /// The volumes that such images declare, by the ids of the images.
-static VOLUMES: Mutex<BTreeMap<String, Option<Vec<String>>>> = Mutex::const_new(BTreeMap::new());
+static VOLUMES: Memo<Option<Vec<String>>> = Memo::new();
 
 /// The description of an image without its layers, if the error of its inspection shows that it is such an image.
 pub(super) async fn describe(docker: &Docker, error: Error) -> Result<ImageInspect, Error> {
@@ -27,19 +22,11 @@ pub(super) async fn describe(docker: &Docker, error: Error) -> Result<ImageInspe
         return Err(error);
     };
     let mut image = read(contents).ok_or(error)?;
-    let (id, mut known) = (image.id.clone().unwrap_or_default(), VOLUMES.lock().await);
-    if !known.contains_key(&id) {
-        if known.len() >= IMAGES_MAX {
-            known.clear();
-        }
-        // If this fails, no task can start with the image either.
-        known.extend(
-            declared_volumes(docker, &id)
-                .await
-                .map(|volumes| (id.clone(), volumes)),
-        );
-    }
-    image.config.get_or_insert_default().volumes = known.get(&id).cloned().flatten();
+    let id = image.id.clone().unwrap_or_default();
+    // If this fails, no task can start with the image either.
+    let asking = Box::pin(async { declared_volumes(docker, &id).await.ok() });
+    let volumes = VOLUMES.get_or(id.clone(), asking);
+    image.config.get_or_insert_default().volumes = volumes.await.flatten();
     Ok(image)
 }
 

@@ -24,6 +24,7 @@ use super::{
     error::EngineError,
     image_fit::{NoImage, fits},
     incomplete_images,
+    memo::Memo,
 };
 
 /// An engine copies a whole image before it begins to answer a request to save or load it.
@@ -100,7 +101,7 @@ pub struct LocalImage {
 }
 
 /// What tells the versions of an image apart.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ImageContent {
     /// The version in its labels.
     pub version: Option<String>,
@@ -212,15 +213,26 @@ impl EngineImages {
     }
 
     pub async fn content(&self, image: &LocalImage) -> ImageContent {
-        let Ok(Some(found)) = inspect(&self.docker, &image.name).await else {
-            return ImageContent::default();
-        };
+        static KNOWN: Memo<ImageContent> = Memo::new();
         let repository = ImageName::of(&image.name).repository;
-        ImageContent {
-            hash: content_of(&found),
-            manifest: containerd_store::own_manifest(&self.docker, repository, &found).await,
-            version: (found.config).and_then(|config| config.labels?.remove(VERSION_LABEL)),
-        }
+        let reading = async {
+            let found = inspect(&self.docker, &image.name).await.ok()??;
+            // The name may have gone to another image meanwhile.
+            found.id.as_ref().filter(|id| **id == image.id)?;
+            Some(ImageContent {
+                hash: content_of(&found),
+                manifest: containerd_store::own_manifest(&self.docker, repository, &found).await,
+                version: (found.config).and_then(|config| config.labels?.remove(VERSION_LABEL)),
+            })
+        };
+        let key = format!(
+            "{repository} {} {} {}",
+            image.id, image.tagged_at, image.bytes
+        );
+        KNOWN
+            .get_or(key, Box::pin(reading))
+            .await
+            .unwrap_or_default()
     }
 
     /// The engine's events about images from now on: each action, with a name or the id of its image.

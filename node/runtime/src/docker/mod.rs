@@ -47,6 +47,7 @@ mod local_images;
 mod local_volumes;
 mod log_limit;
 mod logs;
+mod memo;
 mod mirrored;
 mod monitor;
 mod mounts;
