@@ -32,8 +32,10 @@ use crate::{
 use shoal_api_types::apps::request::{AppRequest, Change, ObjectKind};
 use shoal_scheduler::{app::OperationKind, order::AppOptions};
 
-/// `down` must not wait long for a machine that is gone, or for a large image.
-const NAMING_TIME_MAX: Duration = Duration::from_secs(10);
+/// The app runs meanwhile. A busy engine on a small machine can need a good part of this.
+const NAMING_TIME_MAX: Duration = Duration::from_secs(120);
+/// `down` must not wait long for a machine that is gone.
+const NAMING_TIME_MAX_IF_DOWN: Duration = Duration::from_secs(10);
 
 #[derive(Args, Debug, Default)]
 pub(super) struct DownArgs {
@@ -188,7 +190,14 @@ async fn name_images(
         return Ok(());
     }
     let naming = own_machine::name_images(session, (name, project), services, own);
-    let why = match tokio::time::timeout(NAMING_TIME_MAX, naming).await {
+    let limit = match cluster
+        .node(own)
+        .is_some_and(|one| one.status.state == "ready")
+    {
+        true => NAMING_TIME_MAX,
+        false => NAMING_TIME_MAX_IF_DOWN,
+    };
+    let why = match tokio::time::timeout(limit, naming).await {
         Ok(Ok(())) => return Ok(()),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "that machine has not got them in time".to_owned(),
