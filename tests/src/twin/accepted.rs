@@ -51,11 +51,14 @@ const LIST: &[Accepted] = &[
     },
     Accepted {
         name: "stopped-by-docker",
-        shoal: "After `docker stop`, a service starts again when it moves to another machine.",
+        shoal: "After `docker stop`, a service starts again when it moves to another machine. One without data also moves at a reboot.",
         compose: "It stays stopped.",
         reason: "It gets a new container there. `shoal compose stop` lasts.",
         covers: Covers::Containers(|moment| {
-            MOVES.contains(&moment.step) && moment.before.hold("shoal made halted")
+            // A machine that shuts down hands its services without data over. `runs`: only the front was stopped.
+            let hands_over =
+                moment.step.ends_with("REBOOT") && moment.before.hold("three front runs");
+            (MOVES.contains(&moment.step) || hands_over) && moment.before.hold("shoal made halted")
         }),
     },
     Accepted {
