@@ -155,3 +155,27 @@ fn a_task_that_never_restarts_starts_on_one_node_while_other_services_are_create
         );
     }
 }
+
+/// Docker starts such a container at boot, too.
+#[test]
+fn after_a_power_cut_a_service_of_an_app_does_not_wait_for_one_that_its_owner_has_stopped() {
+    let mut world = World::cluster(1, Profile::Lan, 1);
+    let db = |replicas: u64| {
+        json!({
+            "Name": "db",
+            "Labels": {shoal_scheduler::spec::ServiceSpec::DIALECT_LABEL: "compose"},
+            "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}},
+            "Mode": {"Replicated": {"Replicas": replicas}},
+        })
+    };
+    let spec_json = db(1).to_string();
+    ordered(&mut world, 0, Order::CreateService { spec_json });
+    create(&mut world, 0, "web", ("==n1", "db:service_healthy"));
+    assert!(world.run_until(SECOND * 10, |world| runs(world) == [1, 1]));
+    let stop = update(&mut world, 0, &db(0));
+    ordered(&mut world, 0, stop);
+    assert!(world.run_until(SECOND * 10, |world| runs(world) == [0, 1]));
+    world.cut_power(0);
+    world.boot(0);
+    assert!(world.run_until(SECOND * 30, |world| runs(world) == [0, 1]));
+}

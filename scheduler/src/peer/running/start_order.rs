@@ -17,6 +17,8 @@ use crate::{
 
 /// How long a task waits for an optional dependency.
 const OPTIONAL_WAIT_MAX: Duration = Duration::from_secs(120);
+/// How long it waits for one that its owner has stopped. The `up` that has made the task may be about to start that.
+const STOPPED_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Running {
     /// Notes which services with dependencies run.
@@ -67,7 +69,9 @@ impl Running {
             .filter(|one| waits_for_optional || !one.is_optional)
         {
             let found = one.find(spec, |name| catalog.service_named(name));
-            let must_wait = has_run.is_none()
+            let stays_stopped = waited.is_some_and(|waited| waited >= STOPPED_WAIT_MAX)
+                && found.is_some_and(|other| is_stopped(known, other));
+            let must_wait = (has_run.is_none() && !stays_stopped)
                 || (is_new_version && one.condition == Condition::Completed)
                 || found.is_some_and(|other| is_coming_back(known, other, one.condition));
             let what = match (found, one.condition) {
@@ -85,6 +89,19 @@ impl Running {
         }
         Ok(())
     }
+}
+
+/// Whether the owner of a Compose project has stopped this service of it.
+fn is_stopped(known: &Knowledge, service: &Service) -> bool {
+    let spec = &service.spec;
+    let is_halted = || {
+        tasks_of(known, service.record.id)
+            .any(|task| task.is_halted() && task.template == service.template)
+    };
+    spec.labels.contains_key(ServiceSpec::DIALECT_LABEL)
+        && service.job.is_none()
+        && !spec.mode.is_global()
+        && (spec.mode.slots() == 0 || is_halted())
 }
 
 /// Whether a service that has not reached a condition is expected to do so again.
