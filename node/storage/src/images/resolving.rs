@@ -253,7 +253,15 @@ fn is_outdated(
     if found.is_built && tagged_at > used.since.as_millis() {
         return false;
     }
+    let is_incomplete = |one: &Found| one.content.is_none() && one.manifest.is_some();
+    let knows_only_pull = holders.iter().all(|(_, one)| is_incomplete(one));
     match time_of_build(holders) {
+        // What the registry has sent later is no older version.
+        Some(pulled_at)
+            if knows_only_pull && tagged_at / 1_000 > pulled_at.unsigned_abs().into() =>
+        {
+            false
+        }
         // Builds of the same second can't be told apart.
         Some(created) => created > found.created || (found.is_built && created == found.created),
         // The machines with the service's version are down.
@@ -355,6 +363,31 @@ mod tests {
             (shoal_membership::NodeId::from_bytes([1; 16]), found)
         });
         assert_eq!(time_of_build(&holders), Some(100));
+    }
+
+    #[test]
+    fn a_later_pull_replaces_a_version_of_which_only_the_time_of_its_pull_is_known() {
+        let (since, source) = (Duration::from_secs(900), String::new());
+        let used = Use {
+            image: "db:1@sha256:1d",
+            since,
+            source,
+        };
+        let built_at = |created| Found {
+            created,
+            ..Found::default()
+        };
+        let is_kept = |content: Option<&str>, tagged_at| {
+            let held = Found {
+                content: content.map(str::to_owned),
+                manifest: Some("m".to_owned()),
+                ..built_at(900)
+            };
+            let holders = [(shoal_membership::NodeId::from_bytes([1; 16]), held)];
+            is_outdated(&built_at(100), tagged_at, &used, &holders)
+        };
+        assert!(!is_kept(None, 950_000));
+        assert!(is_kept(None, 850_000) && is_kept(Some("layers"), 950_000));
     }
 
     #[test]
