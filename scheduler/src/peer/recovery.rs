@@ -77,6 +77,7 @@ impl Peer {
     #[must_use]
     pub fn data_overview(&self) -> DataOverview {
         let mut overview = viewing::recovery::overview(&self.known);
+        overview.disagreement = viewing::warnings::difference(&self.known);
         overview.updates = upkeep::updates(&self.known.desired);
         overview.maintenance = upkeep::maintenance(&self.known.desired);
         let voters = self.voters().into_iter().flat_map(|all| all.members);

@@ -6,7 +6,7 @@ mod mirrors;
 pub(super) mod other_zones;
 pub(super) mod recovery;
 pub(super) mod upkeep;
-mod warnings;
+pub(super) mod warnings;
 pub(super) mod whole;
 pub(super) mod zones;
 

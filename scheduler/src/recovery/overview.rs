@@ -26,6 +26,9 @@ pub struct DataOverview {
     /// The upgrades and reboots of machines. Only drivers get this.
     #[serde(skip)]
     pub maintenance: Maintenance,
+    /// The warning that other nodes have held another state of the cluster for minutes. Only drivers get this.
+    #[serde(skip)]
+    pub disagreement: Option<String>,
 }
 
 /// Volumes of one node that are copied and restored as a whole.

@@ -227,18 +227,13 @@ fn users_hear_of_registries_that_differ_for_minutes() {
     world.cut_power(0);
     world.links.mend();
     let warnings = |world: &mut World| {
-        world.machines[2]
-            .peer
-            .as_mut()
-            .unwrap()
-            .view()
-            .warnings
-            .concat()
+        let peer = world.machines[2].peer.as_ref().unwrap();
+        peer.data_overview().disagreement.unwrap_or_default()
     };
     for (minutes, is_told) in [(2, false), (3, true)] {
         world.run_for(SECOND * 60 * minutes);
         assert_eq!(
-            warnings(&mut world).contains("has not agreed with n2"),
+            warnings(&mut world).contains("n3 has not agreed with n2"),
             is_told
         );
     }

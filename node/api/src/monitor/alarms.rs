@@ -23,13 +23,15 @@ const RESTORE_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// What an alarm is about. Alarms are shown in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Subject {
+pub(crate) enum Subject {
     /// The node with this id is down.
     Node(String),
     /// A disk of the node with this id is nearly full.
     Disk(String),
     /// The container engine of the node with this id does not answer.
     Engine(String),
+    /// This node and another one hold different states of the cluster, and syncs don't change that.
+    State,
     /// The service does not stay up, can't start, or can't be reached.
     Service(ServiceId),
     /// No machine of this zone holds this floating address.
@@ -49,7 +51,7 @@ pub enum Subject {
 }
 
 /// The alarms, each with a sentence for people.
-pub(super) type Alarms = BTreeMap<Subject, String>;
+pub(crate) type Alarms = BTreeMap<Subject, String>;
 
 /// The current alarms. An alarm of a node or service in `before` stays until that has recovered.
 pub(super) fn current(view: &ClusterView, before: &Alarms, now: Duration) -> Alarms {
@@ -231,6 +233,8 @@ impl Subject {
             (Self::Site(_) | Self::SiteWarning(_), false) => "site-recovered",
             (Self::Engine(_), true) => "engine-down",
             (Self::Engine(_), false) => "engine-up",
+            (Self::State, true) => "state-differs",
+            (Self::State, false) => "state-agrees",
             (Self::Disk(_), true) => "disk-full",
             (Self::Disk(_), false) => "disk-recovered",
             (Self::Copies(_) | Self::Image(_), true) => "copies-failing",
@@ -287,6 +291,9 @@ impl Subject {
             Self::Backups => shoal_api_types::protection::schedule_secret(view)
                 .map(|_| "Backups work again".to_owned()),
             Self::Restore(..) => None,
+            Self::State => {
+                Some("No machine that is up disagrees on the cluster's state any more".to_owned())
+            }
             Self::Node(id) => node(id).map(|name| format!("{name} is back")),
             Self::Engine(id) => node(id).map(|name| format!("{name} can run containers again")),
             Self::Disk(id) => node(id).map(|name| format!("The disk of {name} is fine again")),

@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn each_service_gets_its_own_form_and_no_markup() {
         let news = [News {
-            topic: Topic::Alarm(crate::monitor::Subject::Node(String::new())),
+            topic: Topic::Alarm(crate::monitor::alarms::Subject::Node(String::new())),
             text: "<!here> is down".into(),
             is_bad: true,
         }];

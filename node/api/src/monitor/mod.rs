@@ -4,9 +4,10 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
-mod alarms;
+pub(crate) mod alarms;
 mod apps;
 mod changes;
+mod compat;
 mod data_alarms;
 mod deliveries;
 mod disks;
@@ -38,7 +39,7 @@ use shoal_scheduler::{floating::AddressView, sites::CertificateFacts};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 pub use self::{
-    alarms::Subject,
+    compat::Subject,
     notifier::Notifier,
     recorder::{Observations, Recorder},
 };

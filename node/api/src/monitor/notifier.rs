@@ -14,8 +14,8 @@ use tokio::{
 };
 
 use super::{
-    Subject, deliveries::Deliveries, events::Topic, failures::node_name, message, message::News,
-    promises, recorder::Observations,
+    alarms::Subject, deliveries::Deliveries, events::Topic, failures::node_name, message,
+    message::News, promises, recorder::Observations,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -52,8 +52,10 @@ pub struct Observations {
     pub(crate) deaths: u64,
     /// Restarts of this node's tasks.
     pub restarts: BTreeMap<ServiceId, u64>,
-    /// What is wrong now.
-    pub alarms: BTreeMap<Subject, String>,
+    /// What is wrong now, as far as this type has the subjects.
+    pub alarms: BTreeMap<super::Subject, String>,
+    /// All that is wrong now.
+    pub(crate) current: Alarms,
     pub(crate) sites: Vec<SiteState>,
     /// `None`: no recorder has looked yet.
     told: Option<Told>,
@@ -64,8 +66,8 @@ impl Observations {
     /// The alarms as people get them.
     pub(crate) fn told(&self) -> Told {
         self.told.clone().unwrap_or_else(|| Told {
-            sent: self.alarms.clone(),
-            shown: self.alarms.clone(),
+            sent: self.current.clone(),
+            shown: self.current.clone(),
             ..Told::default()
         })
     }
@@ -193,6 +195,7 @@ impl Recorder {
                     .iter()
                     .map(|(service, words)| (Subject::Service(*service), words.clone())),
             );
+            current.extend((overview.disagreement.clone()).map(|words| (Subject::State, words)));
             let mut protection = Protection::of(&view, &data, None, now.as_secs());
             super::data_alarms::drop_consequences(
                 &mut protection,
@@ -239,7 +242,7 @@ impl Recorder {
     fn earlier_alarms(&self) -> Alarms {
         let mut alarms = Alarms::new();
         for entry in self.timeline.entries.borrow().iter() {
-            match &entry.subject {
+            match &entry.alarm() {
                 Some(subject) if entry.kind == subject.kind(true) => {
                     alarms.insert(subject.clone(), entry.text.clone())
                 }
@@ -264,7 +267,10 @@ impl Recorder {
 
     fn count(&self, before: &ClusterView, after: &ClusterView, entries: &[Entry], alarms: &Alarms) {
         self.observations.send_modify(|counts| {
-            counts.alarms.clone_from(alarms);
+            counts.current.clone_from(alarms);
+            counts.alarms = (alarms.iter())
+                .filter_map(|(subject, text)| Some((subject.released()?, text.clone())))
+                .collect();
             counts.deaths += entries
                 .iter()
                 .filter(|entry| entry.kind == "node-down")
@@ -313,4 +319,43 @@ fn alarm_entries(view: &ClusterView, before: &Alarms, current: &Alarms) -> Vec<E
             Entry::new(subject.kind(false), &text, Some(subject.clone()))
         });
     begun.chain(ended).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lets a recorder look once. Returns the last entry of the timeline in this folder, and the alarms that people see.
+    async fn after_a_start(
+        folder: &std::path::Path,
+        disagreement: Option<&str>,
+    ) -> (Entry, Vec<String>) {
+        let view = watch::Sender::new(Arc::new(shoal_samples::view("n", &[])));
+        let (timeline, observations) = (Timeline::new(folder), watch::Sender::default());
+        let mut overview = DataOverview::default();
+        overview.disagreement = disagreement.map(str::to_owned);
+        let recorder = Recorder {
+            view: view.subscribe(),
+            timeline: timeline.clone(),
+            data: watch::Sender::default().subscribe(),
+            certificates: watch::Sender::default().subscribe(),
+            addresses: watch::Sender::default().subscribe(),
+            observations: observations.clone(),
+            author: Box::new(|_| Box::pin(async { None })),
+        };
+        drop(view);
+        (recorder.run_with(watch::Sender::new(overview).subscribe(), mpsc::channel(1).0)).await;
+        let shown = observations.borrow().told().shown;
+        (timeline.recent().remove(0), shown.into_values().collect())
+    }
+
+    #[tokio::test]
+    async fn a_disagreement_is_an_alarm_whose_end_is_told_also_after_a_restart() {
+        let (folder, words) = (tempfile::tempdir().unwrap(), "n1 has not agreed with n2");
+        let (entry, shown) = after_a_start(folder.path(), Some(words)).await;
+        assert_eq!((&*entry.kind, &*entry.text), ("state-differs", words));
+        assert_eq!(shown, [words]);
+        let (entry, shown) = after_a_start(folder.path(), None).await;
+        assert_eq!((&*entry.kind, shown.len()), ("state-agrees", 0));
+    }
 }

@@ -15,7 +15,7 @@ use shoal_membership::ClusterId;
 use shoal_scheduler::view::harmless;
 use tokio::sync::watch;
 
-use super::alarms::Subject;
+use super::{alarms::Subject, compat};
 
 const FILE: &str = "timeline.jsonl";
 const KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
@@ -34,9 +34,9 @@ pub struct Entry {
     /// A word for programs, such as `node-down`, `move` or `order`.
     pub kind: String,
     pub text: String,
-    /// The alarm that begins or ends with this entry.
+    /// The alarm that begins or ends with this entry, if this type has its subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subject: Option<Subject>,
+    pub subject: Option<compat::Subject>,
 }
 
 impl Entry {
@@ -47,8 +47,16 @@ impl Entry {
             time: wall_time::now().as_secs(),
             kind: kind.to_owned(),
             text,
-            subject,
+            subject: subject.and_then(|one| one.released()),
         }
+    }
+
+    /// The subject of the alarm that begins or ends with this entry.
+    pub(crate) fn alarm(&self) -> Option<Subject> {
+        let is_state = [true, false]
+            .iter()
+            .any(|begins| self.kind == Subject::State.kind(*begins));
+        (self.subject.clone().map(Subject::from)).or(is_state.then_some(Subject::State))
     }
 
     fn is_recent(&self) -> bool {

@@ -7,7 +7,7 @@ use shoal_scheduler::{
     view::{ClusterView, CopiesView},
 };
 
-use crate::monitor::{Subject, failures::node_name, incidents::Told, words::listed};
+use crate::monitor::{alarms::Subject, failures::node_name, incidents::Told, words::listed};
 
 /// After so many seconds, going back to replaced data would lose more than it brings.
 const SET_ASIDE_SHOWN_FOR: u64 = 86_400;

@@ -15,7 +15,8 @@ use shoal_scheduler::{
 use crate::{
     backend::handle::AgentHandle,
     monitor::{
-        Subject, failures,
+        alarms::Subject,
+        failures,
         failures::{Failure, node_name, slot_name},
         usage::Usage,
     },
@@ -38,9 +39,9 @@ pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
     let (failures, running) = (failures::all(&view, now), running_tasks(&view));
     let (tasks, left_out) = tasks(&view, usages, &failures);
     let timeline = handle.monitor.timeline.entries.borrow().clone();
-    let changes: BTreeMap<&Subject, u64> = timeline
+    let changes: BTreeMap<Subject, u64> = timeline
         .iter()
-        .filter_map(|entry| Some((entry.subject.as_ref()?, entry.time)))
+        .filter_map(|entry| Some((entry.alarm()?, entry.time)))
         .collect();
     let addresses = handle.reach.borrow().addresses.clone();
     let nodes = view.nodes.values().map(|one| {

@@ -76,14 +76,15 @@ pub(super) fn warnings(known: &Knowledge, tokens: &[TokenView]) -> Vec<String> {
     warnings
 }
 
-fn difference(known: &Knowledge) -> Option<String> {
+pub(in crate::peer) fn difference(known: &Knowledge) -> Option<String> {
     let others = known.contact.differences.lasting();
     let names = Vec::from_iter(others.map(|node| known.desired.name_for_people(&node)));
     (!names.is_empty()).then(|| {
         format!(
-            "this node has not agreed with {} on the cluster's state for minutes, so they may run other tasks. Compare \
+            "{} has not agreed with {} on the cluster's state for minutes, so they may run other tasks. Compare \
              `shoal node ls` on both: if they have no manager in common, promote a third node. If only one of them knows \
              of a theft, report it on the other, too",
+            known.desired.name_for_people(&known.me()),
             names.join(", ")
         )
     })

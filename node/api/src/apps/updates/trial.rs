@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     backend::orders::{Concern, submit},
-    monitor::{Subject, words::listed},
+    monitor::{alarms::Subject, words::listed},
 };
 
 const PACE: Duration = Duration::from_secs(1);
@@ -556,7 +556,7 @@ impl Update<'_> {
             );
             let services = services_of(&view, self.app);
             let is_alarmed =
-                |one: &&ServiceView| observed.alarms.contains_key(&Subject::Service(one.id));
+                |one: &&ServiceView| observed.current.contains_key(&Subject::Service(one.id));
             if super::verdict::steady_tasks(&view, &services, &self.unhealthy).is_some()
                 && !services.iter().any(is_alarmed)
             {

@@ -247,6 +247,7 @@ impl Incidents {
             | Subject::Disk(_)
             | Subject::Address(..)
             | Subject::Image(_)
+            | Subject::State
             | Subject::Backups => false,
         }
     }

@@ -29,7 +29,7 @@ use crate::{
         person::Person,
     },
     http::{body, error::ApiError, query::Parameters},
-    monitor::{Subject, incidents::Told},
+    monitor::{alarms::Subject, incidents::Told},
 };
 
 pub(crate) async fn get(
@@ -51,12 +51,12 @@ pub(crate) async fn get(
     let unalarmed = view
         .services
         .values()
-        .filter(|one| !observed.alarms.contains_key(&Subject::Service(one.id)));
+        .filter(|one| !observed.current.contains_key(&Subject::Service(one.id)));
     let restores = Vec::from_iter(unalarmed.filter_map(|one| restoring::unfinished(&one.spec)));
     let sites = sites::sites(&handle);
     let mut told = tenant.map_or_else(
         || observed.told(),
-        |tenant| told_to(tenant, observed.alarms.clone(), &view, &sites),
+        |tenant| told_to(tenant, observed.current.clone(), &view, &sites),
     );
     if let Some(name) = only {
         zone::narrow(&handle, name, &mut view, &mut protection, &mut told.shown).await?;
@@ -141,7 +141,7 @@ fn told_to(
                 namespace::of(name) == tenant.namespace()
             }
             Subject::Node(_) | Subject::Engine(_) | Subject::Address(..) => true,
-            Subject::Disk(_) | Subject::Backups => false,
+            Subject::Disk(_) | Subject::State | Subject::Backups => false,
         }
     });
     Told {

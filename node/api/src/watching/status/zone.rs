@@ -6,7 +6,7 @@ use shoal_api_types::protection::Protection;
 use shoal_scheduler::view::{ClusterView, harmless};
 
 use crate::{
-    backend::handle::AgentHandle, cluster::zones, http::error::ApiError, monitor::Subject,
+    backend::handle::AgentHandle, cluster::zones, http::error::ApiError, monitor::alarms::Subject,
 };
 
 pub(super) async fn narrow(
@@ -78,7 +78,11 @@ pub(super) async fn narrow(
                     .values()
                     .any(|one| one.is_failing && one.service.id == *id)
         }),
-        Subject::Site(_) | Subject::SiteWarning(_) | Subject::Image(_) | Subject::Backups => true,
+        Subject::Site(_)
+        | Subject::SiteWarning(_)
+        | Subject::Image(_)
+        | Subject::State
+        | Subject::Backups => true,
     });
     Ok(())
 }
