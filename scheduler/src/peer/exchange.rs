@@ -91,8 +91,11 @@ impl Peer {
                 want_writes,
                 want_records,
             } => {
-                let writes = returning::admissible(&self.known.desired, &from, writes);
-                let refused = self.take_writes(writes).unendorsed;
+                let returning::Admitted {
+                    writes,
+                    mut refused,
+                } = returning::admit(&self.known.desired, &from, writes);
+                refused.extend(self.take_writes(writes).unendorsed);
                 self.take_records(records);
                 swim::take_members(&mut self.known.nodes, &self.known.clock, &members);
                 let (registry, observed) =
@@ -105,7 +108,7 @@ impl Peer {
                     return Some(Answer::Busy);
                 }
                 let wanted = writes.len();
-                let writes = returning::admissible(&self.known.desired, &from, writes);
+                let writes = returning::admit(&self.known.desired, &from, writes).writes;
                 let refused = wanted - writes.len() + self.take_writes(writes).refused_count;
                 if refused > 0 {
                     return Some(Answer::NotHeld(format!(
@@ -161,7 +164,7 @@ impl Peer {
                     .heard_from(from, self.known.clock.now);
                 self.out.rumours.heard_from = Some(from);
                 self.out.rumours.source = Some(from);
-                let writes = returning::admissible(&self.known.desired, &from, rumour.writes);
+                let writes = returning::admit(&self.known.desired, &from, rumour.writes).writes;
                 self.take_writes(writes);
                 self.take_records(rumour.records);
             }
@@ -376,7 +379,7 @@ impl Peer {
             !wanted.is_cut && keys.len() >= wanted.writes && records.len() >= wanted.records
         });
         let is_complete = wanted.as_ref().is_some_and(|wanted| wanted.is_settled);
-        let writes = returning::admissible(&self.known.desired, &peer, writes);
+        let writes = returning::admit(&self.known.desired, &peer, writes).writes;
         self.take_writes_after_refusals(&peer, &refused, writes);
         self.take_records(records);
         self.known.life.has_traded |= wanted.is_some();

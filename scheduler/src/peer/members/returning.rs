@@ -12,7 +12,7 @@ use shoal_membership::NodeId;
 use super::evicting::{is_order, key_of};
 use crate::{
     peer::knowledge::{Desired, desired::returning::SetAside},
-    registry::SignedBytes,
+    registry::{SignedBytes, WriteId, kind},
 };
 
 /// All orders in the registry, also those that lose against a concurrent one.
@@ -22,22 +22,34 @@ pub(crate) fn orders_held(desired: &Desired) -> SetAside {
     siblings.collect()
 }
 
-/// The writes of a peer that this node may accept: all, if the peer is on the roster, or if this node knows no
-/// other node yet. From any other peer, it accepts only writes about the eviction of that peer or of this node.
-pub(crate) fn admissible(
-    desired: &Desired,
-    from: &NodeId,
-    writes: Vec<SignedBytes>,
-) -> Vec<SignedBytes> {
+/// What a node makes of the writes of a peer.
+#[derive(Debug, Default)]
+pub(crate) struct Admitted {
+    pub(crate) writes: Vec<SignedBytes>,
+    /// Evictions of third nodes, from an evicted peer. It must give them up, or its registry would never equal this one.
+    pub(crate) refused: Vec<WriteId>,
+}
+
+/// This node accepts all writes of a peer on the roster, and of any peer if it knows no other node yet. From an evicted peer, it accepts
+/// only entries about trust, which a returning node keeps, and those about the eviction of that peer or of this node.
+pub(crate) fn admit(desired: &Desired, from: &NodeId, writes: Vec<SignedBytes>) -> Admitted {
+    let mut admitted = Admitted::default();
     if desired.catalog.roster().contains_key(from) || desired.catalog.roster().len() <= 1 {
-        return writes;
+        admitted.writes = writes;
+        return admitted;
     }
     let news = [key_of(from), key_of(&desired.me())];
-    let is_return = |bytes: &SignedBytes| {
-        bytes
-            .clone()
-            .open()
-            .is_ok_and(|signed| news.contains(&signed.write.key))
-    };
-    writes.into_iter().filter(is_return).collect()
+    let is_evicted = desired.registry.read(&news[0]).is_some();
+    for bytes in writes {
+        let Ok(signed) = bytes.clone().open() else {
+            continue;
+        };
+        let key = &signed.write.key;
+        if news.contains(key) || (is_evicted && key.says_whom_to_trust()) {
+            admitted.writes.push(bytes);
+        } else if key.kind == kind::EVICTION {
+            admitted.refused.push(signed.id());
+        }
+    }
+    admitted
 }
