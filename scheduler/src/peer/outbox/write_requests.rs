@@ -21,7 +21,9 @@ use crate::{
 };
 
 /// The maximum number of requests that wait.
-pub(crate) const QUEUE_MAX: usize = 1_024;
+pub(crate) const QUEUE_MAX: usize = ORDERS_MAX * 2;
+/// Orders are refused from this number on. Their senders can try again, but some findings are made only once.
+const ORDERS_MAX: usize = 1_024;
 
 /// Where a write comes from, and what is needed to report its result.
 #[derive(Debug)]
@@ -194,7 +196,8 @@ impl Outbox {
         // After this node's removal, and while it fetches the cluster's state after an eviction, orders would be lost.
         let is_order = !matches!(request, WriteRequest::Machine { .. });
         let is_refused = is_order && (desired.is_returning() || desired.was_removed);
-        if self.orders.queue.len() < QUEUE_MAX && !is_refused {
+        let limit = if is_order { ORDERS_MAX } else { QUEUE_MAX };
+        if self.orders.queue.len() < limit && !is_refused {
             self.orders.queue.push_back(request);
             return;
         }
@@ -316,6 +319,16 @@ mod tests {
         },
         registry::kind,
     };
+
+    #[test]
+    fn findings_have_a_limit_too() {
+        let (known, mut out) = knowledge(1, &[1], at(0, 0));
+        for number in 0..=QUEUE_MAX {
+            let (key, payload) = (Key::system(kind::JOB, number.to_string()), None);
+            out.request_write(&known.desired, WriteRequest::Machine { key, payload });
+        }
+        assert_eq!(out.orders.waiting(), QUEUE_MAX);
+    }
 
     #[test]
     fn of_several_findings_about_the_same_thing_only_the_last_is_written() {
