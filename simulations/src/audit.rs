@@ -13,7 +13,7 @@ use shoal_scheduler::view::ClusterView;
 macro_rules! exemptions {
     ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
         /// A reason for which a rule accepts what it otherwise forbids.
-        #[derive(Clone, Copy, Debug)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Exemption {
             $($(#[$doc])* $variant,)*
         }
@@ -54,10 +54,24 @@ exemptions! {
     IncarnationUnstored = "incarnation-not-stored",
     /// A demoted or removed node has signed the write.
     VoidWrite = "write-of-demoted-node",
-    /// The machine with the data can't run tasks, and may not hand the data over.
+    /// The machine with the data has failed, and the volume has no copies that are restored by themselves.
     DataStranded = "data-stranded",
-    /// The machine with the newest data was out of reach, or has lost it.
+    /// The machine with the data is paused, so it neither starts a task nor hands the data over.
+    HomePaused = "home-paused",
+    /// The data is on a worker, or only workers may run its task. They neither hand data over nor get any, except inside their zone.
+    DataOfWorker = "data-and-workers",
+    /// A drained node goes on running a task, because no other node can take its data now.
+    DataStays = "no-place-for-data",
+    /// The machine with the newest data was wiped or removed. Its heir has the newest copy within reach.
     HomeGone = "home-gone",
+    /// The machine with the newest data was out of reach for as long as its owner allows. Its heir has the newest copy within reach.
+    HomeAway = "home-away",
+    /// The machine with the data was lost just after a user had restored a snapshot on it. No copy from before that is restored by itself.
+CopyBeforeRestore = "copy-before-restore",
+/// A node that a person has removed goes on writing to its own data.
+    WriterRemoved = "writer-removed",
+    /// A node was wiped before it could tell the former home that it had restored a copy.
+    RestorerWiped = "restorer-wiped",
     /// The old or the new writer has lost entries since the data came to the old one. They write at the same time only
     /// without leases, and out of each other's reach.
     HomeForgotten = "home-forgotten",
@@ -93,6 +107,16 @@ pub(crate) struct Drill {
     pub(crate) is_lossless: bool,
 }
 
+/// The data of a volume that a machine has stored on another one, as its copy.
+#[derive(Clone, Debug)]
+pub(crate) struct TakenCopy {
+    pub(crate) volume: String,
+    pub(crate) writes: Vec<shoal_scheduler::task::TaskId>,
+    pub(crate) maker: usize,
+    pub(crate) keeper: usize,
+    pub(crate) at: std::time::Duration,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     /// Without victims while nothing happens at all. `None` while there are orders and random faults.
@@ -107,6 +131,8 @@ pub(crate) struct Audit {
         Vec<shoal_scheduler::task::TaskId>,
         std::time::Duration,
     )>,
+    /// The oldest first.
+    pub(crate) copies: Vec<TakenCopy>,
     /// A bit for each exemption. Rules only read the world.
     pub(crate) used: AtomicU64,
 }

@@ -3,7 +3,7 @@
 //! Why: other rules compare the tasks with the plan, so they miss a plan that gives up too early.
 
 use shoal_membership::NodeId;
-use shoal_scheduler::peer::Peer;
+use shoal_scheduler::{peer::Peer, spec::Availability};
 
 use super::{
     Checker,
@@ -70,7 +70,7 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
             Exemption::NoMajority,
             spec.needs_lease() && failed > 0 && failed * 2 >= voters.len(),
         )
-        || audit.exempts(Exemption::DataStranded, is_stranded(world, short))
+        || why_stranded(world, short).is_some_and(|why| audit.exempts(why, true))
         || audit.exempts(
             Exemption::NoReplica,
             lacks_replica(world, short.service.id, spec),
@@ -110,12 +110,10 @@ fn has_only_old_data(world: &World, short: &Shortage<'_>) -> bool {
     heirs.peek().is_some() && heirs.all(|host| has_old_data(&world.machines[*host]))
 }
 
-/// Whether the service's data is on no host, and may not go to one by itself.
-fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
+/// Why the service's data is on no host, and may not go to one by itself.
+fn why_stranded(world: &World, short: &Shortage<'_>) -> Option<Exemption> {
     let spec = &short.service.spec;
-    let Some(volume) = spec.container().mounts.first().map(|mount| &mount.source) else {
-        return false;
-    };
+    let volume = &spec.container().mounts.first()?.source;
     let area = (0..world.machines.len())
         .filter(|one| world.machines[*one].shares_slots(&world.machines[short.hosts[0]], spec));
     let data = |one: &usize| world.machines[*one].contents.get(volume);
@@ -131,24 +129,43 @@ fn is_stranded(world: &World, short: &Shortage<'_>) -> bool {
         }),
     );
     let view = &world.audit.views[&short.hosts[0]];
+    // Data that a restore has replaced binds no task, wherever it is.
+    let recorded = view
+        .homes
+        .iter()
+        .filter(|(slot, _)| slot.0 == short.service.id);
+    let recorded = Vec::from_iter(recorded.map(|(_, node)| *node));
+    let is_recorded = |index: &usize| recorded.contains(&world.machines[*index].id());
+    if homes.iter().any(is_recorded) {
+        homes.retain(is_recorded);
+    }
+    // Without any data, an app of `shoal compose` starts only on the machine with its folder.
+    let first = spec.first_home().and_then(|node| view.nodes.get(&node));
+    if homes.is_empty() && first.is_some_and(|node| node.spec.availability == Availability::Pause) {
+        return Some(Exemption::HomePaused);
+    }
     let node = |index: &usize| view.nodes.get(&world.machines[*index].id());
     // Workers neither hand data over nor get any, except inside their zone.
     let is_trusted =
         |index: &usize| spec.is_per_zone() || node(index).is_some_and(|node| !node.is_demoted);
     let has_heir = short.hosts.iter().any(is_trusted);
-    let is_stuck = |home: &usize| {
+    let why_stuck = |home: &usize| {
         let machine = &world.machines[*home];
         let has_failed = !machine.has_agent() || machine.has_lost_engine() || machine.has_sick_disk;
-        let is_paused = node(home).is_some_and(|node| {
-            node.spec.availability == shoal_scheduler::spec::Availability::Pause
-        });
-        !short.hosts.contains(home)
-            && (is_paused
-                || !has_heir
-                || !is_trusted(home)
-                || has_failed && spec.copies().is_none_or(|one| one.restore_after.is_none()))
+        let is_paused =
+            node(home).is_some_and(|node| node.spec.availability == Availability::Pause);
+        let is_restored = spec.copies().is_some_and(|one| one.restore_after.is_some());
+        [
+            (has_failed && !is_restored, Exemption::DataStranded),
+            (is_paused, Exemption::HomePaused),
+            (!has_heir || !is_trusted(home), Exemption::DataOfWorker),
+        ]
+        .into_iter()
+        .find_map(|(applies, why)| (applies && !short.hosts.contains(home)).then_some(why))
     };
-    homes.iter().any(is_stuck)
-        || is_unwritten
-            && (!has_heir || !world.running().iter().any(|one| world.accepts_orders(*one)))
+    let has_manager = world.running().iter().any(|one| world.accepts_orders(*one));
+    homes
+        .iter()
+        .find_map(why_stuck)
+        .or_else(|| (is_unwritten && !(has_heir && has_manager)).then_some(Exemption::DataOfWorker))
 }

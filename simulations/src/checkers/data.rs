@@ -11,11 +11,18 @@ use std::{
 use shoal_membership::NodeId;
 use shoal_scheduler::task::TaskId;
 
-use super::{Checker, Happening};
-use crate::{Machine, SimTask, World, audit::Exemption, links::Loss, machine::Origin};
+use super::{
+    Checker, Happening,
+    absence::{Absences, FOUND_WITHIN},
+};
+use crate::{
+    Machine, SimTask, World,
+    audit::{Exemption, TakenCopy},
+    machine::Origin,
+};
 
-/// Nodes find each other within this time after a fault.
-const FOUND_WITHIN: Duration = Duration::from_secs(60);
+/// An absence is measured no more exactly than this.
+const MEASURED_WITHIN: Duration = Duration::from_secs(2);
 /// One of two writers stops within this time after their nodes have met.
 const STOPPED_WITHIN: Duration = Duration::from_secs(20);
 
@@ -48,8 +55,7 @@ pub(super) struct Data {
     latest: BTreeMap<(String, Option<String>), Version>,
     /// The versions that a restore has replaced, each with its volume.
     replaced: Vec<(String, Version)>,
-    /// When each machine was last out of reach.
-    missed_at: BTreeMap<usize, Duration>,
+    absences: Absences,
     /// When each machine has got the restored volume to which it has not written yet.
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When two machines last wrote to a volume out of each other's reach.
@@ -60,7 +66,6 @@ pub(super) struct Data {
     erased: BTreeSet<(usize, String)>,
     /// The volumes that machines have got from a node that a person had removed, and so given up.
     rescued: BTreeSet<(usize, String)>,
-    looks_at: Duration,
 }
 
 fn writers(machine: &Machine) -> impl Iterator<Item = (&String, &SimTask)> {
@@ -94,7 +99,7 @@ impl Checker for Data {
     }
 
     fn after_event(&mut self, world: &World, machine: usize) -> Result<(), String> {
-        self.note_reach(world);
+        self.absences.look(world);
         let own = &world.machines[machine];
         for (volume, _) in own
             .contents
@@ -147,7 +152,7 @@ impl Checker for Data {
                         .any(|one| one.is_demoted),
                 )
                 && !audit.exempts(
-                    Exemption::HomeGone,
+                    Exemption::RestorerWiped,
                     world.machines.iter().all(|one| one.id() != restorer),
                 )
             {
@@ -213,37 +218,69 @@ impl Data {
         }
     }
 
-    fn note_reach(&mut self, world: &World) {
-        if world.now() < self.looks_at {
-            return;
+    /// Why a machine may go on without the writes of `last`, or beside its writer. `at`: when it has got its data.
+    fn excuse_for_loss(
+        &self,
+        world: &World,
+        (machine, task): (usize, &SimTask),
+        (last, is_second): (&Version, bool),
+        at: Duration,
+    ) -> Option<Exemption> {
+        let is_removed = |one: usize| world.machines[one].is_condemned;
+        if world.is_hacked(last.machine) {
+            return Some(Exemption::Hostile);
         }
-        self.looks_at = world.now() + Duration::from_millis(500);
-        let is_lossy = world.links.link.loss != Loss::Independent(0.0);
-        for (index, machine) in world.machines.iter().enumerate() {
-            let is_cut = (0..world.machines.len())
-                .any(|other| world.links.is_cut(index, other) || world.links.is_cut(other, index));
-            let others = world
-                .machines
-                .iter()
-                .filter(|one| one.id() != machine.id())
-                .flat_map(|one| &one.peer);
-            let is_drowned = is_lossy
-                && others
-                    .clone()
-                    .filter(|peer| !peer.sees_alive(&machine.id()))
-                    .count()
-                    * 2
-                    >= others.count();
-            let lacks_relay = machine.is_behind_nat && !world.machines[0].has_agent();
-            if !machine.has_agent()
-                || machine.frozen_until > world.now()
-                || is_cut
-                || is_drowned
-                || lacks_relay
-            {
-                self.missed_at.insert(index, world.now());
-            }
+        // A lease also keeps a removed node from writing beside its heir.
+        if is_second && task.spec.needs_lease() {
+            return None;
         }
+        if is_removed(machine) {
+            return Some(Exemption::WriterRemoved);
+        }
+        if last.is_destroyed(world) {
+            return Some(Exemption::HomeGone);
+        }
+        let wait = task.spec.copies()?.restore_after?;
+        let away = (self.absences).time_away(last.machine, at.saturating_sub(wait + FOUND_WITHIN));
+        let is_lossless = (world.audit.drill.as_ref()).is_some_and(|drill| drill.is_lossless);
+        (!is_second
+            && !is_lossless
+            && task.spec.mirror().is_none()
+            && self.absences.is_missed(last.machine, at)
+            && away + MEASURED_WITHIN >= wait)
+            .then_some(Exemption::HomeAway)
+    }
+
+    /// A machine within reach whose copy has writes of `last` that this machine's data lacks.
+    fn keeper_of_more(
+        &self,
+        world: &World,
+        (machine, volume): (usize, &str),
+        last: &Version,
+        at: Duration,
+    ) -> Option<usize> {
+        let is_steady = |one: usize, since: Duration| {
+            !self.absences.is_missed(one, at)
+                && self.forgot_at.get(&one).is_none_or(|at| *at < since)
+                && !world.machines[one].is_condemned
+                && !world.machines[one].has_sick_disk
+        };
+        let writes = &world.machines[machine].contents[volume].writes;
+        let mut better = self.absences.known_copies(volume).filter(|copy| {
+            last.writes.starts_with(&copy.writes)
+                && !writes.starts_with(&copy.writes)
+                && is_steady(copy.keeper, copy.at)
+                && is_steady(machine, copy.at)
+        });
+        let is_superseded = |copy: &TakenCopy| {
+            let mut chosen = world.audit.chosen.iter();
+            chosen.any(|(name, _, at)| name == volume && *at >= copy.at)
+        };
+        let newest = better.next_back()?;
+        (!world
+            .audit
+            .exempts(Exemption::CopyBeforeRestore, is_superseded(newest)))
+        .then_some(newest.keeper)
     }
 
     fn wrote(
@@ -314,15 +351,17 @@ impl Data {
             self.replaced.push((volume.to_owned(), last));
             return Ok(());
         }
-        let was_missed = self
-            .missed_at
-            .get(&last.machine)
-            .is_some_and(|at| *at + FOUND_WITHIN >= restored_at.unwrap_or(world.now()));
-        let may_restore = task.spec.copies().is_some()
-            && task.spec.mirror().is_none()
-            && was_missed
-            && !is_second
-            && !audit.drill.as_ref().is_some_and(|drill| drill.is_lossless);
+        let got_at = restored_at.unwrap_or(world.now());
+        let excuse = self.excuse_for_loss(world, (machine, task), (&last, is_second), got_at);
+        if matches!(excuse, Some(Exemption::HomeGone | Exemption::HomeAway))
+            && let Some(keeper) = self.keeper_of_more(world, (machine, volume), &last, got_at)
+        {
+            return Err(format!(
+                "n{} writes to {volume} without writes that the copy on n{} has",
+                machine + 1,
+                keeper + 1
+            ));
+        }
         // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
         let is_unseen = !task.spec.needs_lease()
             && (!other.has_agent()
@@ -347,13 +386,11 @@ impl Data {
             && (last.is_first || is_rescued(last.machine))
             && last.machine != machine
             && world.now() < last.since + FOUND_WITHIN
-            && [machine, last.machine].iter().any(|one| {
-                self.missed_at
-                    .get(one)
-                    .is_some_and(|at| *at + FOUND_WITHIN >= world.now())
-            });
-        let is_gone = last.is_destroyed(world) || own.is_condemned || may_restore;
-        if audit.exempts(Exemption::HomeGone, is_gone)
+            && [machine, last.machine]
+                .iter()
+                .any(|one| self.absences.is_missed(*one, world.now()));
+        let (is_gone, may_restore) = (excuse.is_some(), excuse == Some(Exemption::HomeAway));
+        if excuse.is_some_and(|one| audit.exempts(one, true))
             || audit.exempts(Exemption::HomeForgotten, is_forgotten)
             || audit.exempts(Exemption::FirstDataApart, is_race)
         {

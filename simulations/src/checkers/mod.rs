@@ -4,6 +4,7 @@
 //! Safety rules are checked after every event, whatever the faults. Liveness rules are checked after the faults have
 //! stopped and the cluster has had time to recover: see [`crate::fuzz`].
 
+mod absence;
 mod acknowledged;
 mod agreement;
 mod alarms;

@@ -134,19 +134,26 @@ impl Once {
             let may_move_to_liar = runs == 1
                 && input.homes.contains_key(slot)
                 && liar.is_some_and(|liar| !peer.registry().trust().is_demoted(&liar));
-            audit.exempts(
-                Exemption::DataStranded,
-                runs == 1
-                    && (is_stranded
-                        || is_on_worker
-                        || awaits_target(world, peer, input.homes.get(slot).map(|home| home.node))),
-            ) || audit.exempts(
-                Exemption::Hostile,
-                may_move_to_liar || (liar.is_some() && plan.owner(slot.0, slot.1) == liar),
-            ) || audit.exempts(
-                Exemption::SecretLost,
-                runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
-            ) || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
+            audit.exempts(Exemption::DataOfWorker, runs == 1 && is_on_worker)
+                || audit.exempts(
+                    Exemption::DataStays,
+                    runs == 1
+                        && (is_stranded
+                            || awaits_target(
+                                world,
+                                peer,
+                                input.homes.get(slot).map(|home| home.node),
+                            )),
+                )
+                || audit.exempts(
+                    Exemption::Hostile,
+                    may_move_to_liar || (liar.is_some() && plan.owner(slot.0, slot.1) == liar),
+                )
+                || audit.exempts(
+                    Exemption::SecretLost,
+                    runs <= 1 && peer.without_a_key(&can_seal).any(|id| id == slot.0),
+                )
+                || audit.exempts(Exemption::NoManager, runs == 0 && lacks_voters)
                 || input
                     .services
                     .get(&slot.0)
@@ -154,7 +161,7 @@ impl Once {
                     .is_some_and(|spec| {
                         audit.exempts(Exemption::NoReplica, lacks_replica(world, slot.0, spec))
                             || audit.exempts(
-                                Exemption::DataStranded,
+                                Exemption::DataOfWorker,
                                 is_on_worker
                                     && is_stranded
                                     && spec

@@ -12,7 +12,7 @@ use shoal_scheduler::{
 };
 
 use super::World;
-use crate::{Contents, event::EventKind, machine::Origin, runtime::between};
+use crate::{Contents, audit::TakenCopy, event::EventKind, machine::Origin, runtime::between};
 
 impl World {
     pub(super) fn begin_snapshot(&mut self, index: usize, ticket: Ticket, job: Box<SnapshotJob>) {
@@ -85,10 +85,20 @@ impl World {
         if data.len() < job.volumes.len() {
             return Err(CopyFailure::lasting("a volume is missing".to_owned()));
         }
-        match previous.and_then(|name| self.machines[keeper].snapshots.get(name)) == Some(&data) {
-            true => Ok(None),
-            false => self.store_snapshot(keeper, data).map(Some),
+        if previous.and_then(|name| self.machines[keeper].snapshots.get(name)) == Some(&data) {
+            return Ok(None);
         }
+        let name = self.store_snapshot(keeper, data.clone())?;
+        let at = self.now();
+        let copies = data.into_iter().map(|(volume, data)| TakenCopy {
+            volume,
+            writes: data.writes,
+            maker: index,
+            keeper,
+            at,
+        });
+        self.audit.copies.extend(copies);
+        Ok(Some(name))
     }
 
     fn set_aside(&mut self, index: usize, job: &SnapshotJob) -> SnapshotResult {
