@@ -51,6 +51,7 @@ pub mod gossip;
 pub mod job;
 pub mod lease;
 pub mod maintenance;
+mod marks;
 pub mod mirror;
 pub mod observed;
 pub mod order;

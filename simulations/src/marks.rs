@@ -4,14 +4,19 @@
 //! branch. A log subscriber notes which marks a run has logged. (Marks by log lines are matklad's idea, "Coverage
 //! Marks", 2020, after `SQLite`'s `testcase()`.) A test fails if a mark is no longer in the sources.
 
-use std::{cell::RefCell, collections::HashMap, fmt};
+use std::{
+    cell::RefCell,
+    collections::{BTreeSet, HashMap},
+    fmt,
+    sync::LazyLock,
+};
 
 use tracing::{
     Dispatch, Event, Level, Metadata, Subscriber,
     callsite::Identifier,
     field::{Field, Visit},
     span,
-    subscriber::Interest,
+    subscriber::{Interest, NoSubscriber},
 };
 
 /// The marks of rare branches. Each is the message of a log line, or its field `why`.
@@ -57,10 +62,60 @@ pub const MARKS: [&str; 33] = [
     "evicting a node that was silent for too long. If it never comes back, remove it with: shoal node rm",
 ];
 
+/// The marks of situations in which Shoal once went wrong. `mark!` in `scheduler` sets them.
+const SITUATIONS: &[&str] = &[
+    "address-silent-while-a-node-is-missing",
+    "address-silent-while-all-seem-up",
+    "voter-recalls-takeover",
+    "questions-about-mirrors-pile-up",
+    "worker-asks-about-a-mirror",
+    "voters-outside-of-the-centre",
+    "syncs-of-a-zone-are-stuck",
+    "zone-rests-on-an-endorsement",
+    "admitter-was-promoted",
+    "home-from-before-restore",
+    "demotion-without-state",
+    "outage-missed-by-swim",
+    "voter-behind-a-hub",
+    "admitter-is-asked-for-a-member",
+    "first-data-contested",
+    "first-task-misplaced",
+    "lost-data-contested",
+    "homes-tie",
+    "task-claims-lost-home",
+    "worker-recreates-lost-data",
+    "run-ended-before-its-job-was-known",
+    "replica-feeds-a-stale-home",
+    "replica-reminds-the-voters",
+    "stale-replica-rests",
+    "stale-replica-lists-a-volume",
+    "returned-home-waits-for-a-sync",
+    "task-waits-for-its-mirror",
+    "failure-on-a-dead-node",
+    "finished-update-goes-on",
+    "update-goes-back",
+    "update-meets-a-returned-node",
+    "move-would-leave-zone",
+    "relay-refuses-an-order",
+    "purge-ends-a-conflict",
+    "decided-turn-meets-an-obstacle",
+];
+
+/// The marks that a run has reached.
+pub type Marks = BTreeSet<&'static str>;
+
+/// All marks: [`MARKS`], and those of situations in which Shoal once went wrong.
+pub fn all() -> impl Iterator<Item = &'static str> {
+    MARKS.into_iter().chain(SITUATIONS.iter().copied())
+}
+
+/// While there is only one subscriber, `tracing` disables the log lines that a thread without it reaches first.
+static SECOND: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoSubscriber::new()));
+
 thread_local! {
     /// How each log line that this thread has reached relates to the marks.
     static PLACES: RefCell<HashMap<Identifier, LineKind>> = RefCell::default();
-    static REACHED: RefCell<[bool; MARKS.len()]> = const { RefCell::new([false; MARKS.len()]) };
+    static REACHED: RefCell<Marks> = const { RefCell::new(Marks::new()) };
 }
 
 /// How a log line in the code relates to the marks.
@@ -69,7 +124,7 @@ enum LineKind {
     /// It has no mark.
     Unmarked,
     /// Its message is this mark.
-    Marked(usize),
+    Marked(&'static str),
     /// Its field `why` may be a mark, so each event has to be checked.
     Why,
 }
@@ -107,13 +162,29 @@ impl Reached {
 }
 
 /// Calls `run` on this thread and returns the marks that it reached.
-///
-/// If several threads run simulations at the same time, all of them must use this function.
-/// Otherwise `tracing` disables log lines that a thread without this subscriber reached first.
-pub fn reached<T>(run: impl FnOnce() -> T) -> (T, [bool; MARKS.len()]) {
-    REACHED.with_borrow_mut(|marks| marks.fill(false));
+pub fn of<T>(run: impl FnOnce() -> T) -> (T, Marks) {
+    LazyLock::force(&SECOND);
+    REACHED.take();
     let result = tracing::dispatcher::with_default(&Dispatch::new(Counter), run);
-    (result, REACHED.with_borrow(|marks| *marks))
+    (result, REACHED.take())
+}
+
+/// Calls `run`, which must reach a mark. So a test can't pass without coming into its situation.
+///
+/// # Panics
+///
+/// If it does not.
+#[track_caller]
+pub fn expect<T>(mark: &str, run: impl FnOnce() -> T) -> T {
+    let (result, reached) = of(run);
+    assert!(reached.contains(mark), "the mark {mark:?} was not reached");
+    result
+}
+
+/// Like [`of`], but only for [`MARKS`], and in their order.
+pub fn reached<T>(run: impl FnOnce() -> T) -> (T, [bool; MARKS.len()]) {
+    let (result, reached) = of(run);
+    (result, MARKS.map(|mark| reached.contains(mark)))
 }
 
 impl Subscriber for Counter {
@@ -125,7 +196,8 @@ impl Subscriber for Counter {
     }
 
     fn enabled(&self, place: &Metadata<'_>) -> bool {
-        place.is_event() && *place.level() <= Level::DEBUG && place.target().starts_with("shoal")
+        let is_own = place.target() == "mark" || place.target().starts_with("shoal");
+        place.is_event() && *place.level() <= Level::DEBUG && is_own
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -147,7 +219,7 @@ impl Subscriber for Counter {
             LineKind::Why => read(event, "why"),
         };
         if let Some(mark) = mark {
-            REACHED.with_borrow_mut(|marks| marks[mark] = true);
+            REACHED.with_borrow_mut(|marks| marks.insert(mark));
         }
     }
 
@@ -164,14 +236,14 @@ impl Subscriber for Counter {
     fn exit(&self, _: &span::Id) {}
 }
 
-/// The index of the mark that equals this field of the event, if any.
-fn read(event: &Event<'_>, name: &'static str) -> Option<usize> {
+/// The mark that equals this field of the event, if any.
+fn read(event: &Event<'_>, name: &'static str) -> Option<&'static str> {
     let mut field = FieldText {
         name,
         text: String::new(),
     };
     event.record(&mut field);
-    MARKS.iter().position(|mark| *mark == field.text)
+    all().find(|mark| *mark == field.text)
 }
 
 /// The text of the event's field with this name.

@@ -3,6 +3,7 @@
 use std::{net::IpAddr, time::Duration};
 
 use super::{Advice, Claim, Standing};
+use crate::marks::mark;
 
 /// The kernel drops the address after this time without renewal. An agent restarts within it.
 pub const LIFETIME: Duration = Duration::from_secs(12);
@@ -215,6 +216,14 @@ impl Waiting {
             return Next::At(begins_at.max(self.probes_at));
         }
         if self.unanswered == PROBES {
+            mark!(
+                "address-silent-while-a-node-is-missing",
+                !advice.is_vacant && advice.misses_a_node
+            );
+            mark!(
+                "address-silent-while-all-seem-up",
+                !advice.is_vacant && !advice.misses_a_node
+            );
             actions.push(Action::Hold);
             return Next::Become(State::Holding(Holding::new(now, Duration::ZERO)));
         }

@@ -9,6 +9,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{Key, Registry, Signed, WriteId, kind};
+use crate::marks::mark;
 
 /// The member that refuses writes, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +44,7 @@ impl Registry {
             } else if by == Refuser::Manager
                 || (by == Refuser::Relay && self.is_void_order(&signed))
             {
+                mark!("relay-refuses-an-order", by == Refuser::Relay);
                 remedy.give_up.push(signed);
             }
         }

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{Entry, Key, Registry, Signed, kind};
+use crate::marks::mark;
 
 impl Registry {
     /// Follows the changes of these entries through. Returns the further entries that changed.
@@ -40,6 +41,13 @@ impl Registry {
                 "dropping entries from an old disk: the cluster has removed them in the meantime"
             );
         }
+        mark!(
+            "purge-ends-a-conflict",
+            purged.iter().any(|one| one.write.payload.is_none()
+                && self
+                    .read(&one.write.key)
+                    .is_some_and(|winner| winner.write.payload.is_some()))
+        );
         self.drop_writes(&purged)
     }
 

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 use self::whole::lack;
 use crate::{
     maintenance::{Gate, Report, Round, Setting, Step, WeekTime},
+    marks::mark,
     recovery::{DataOverview, Finding},
     view::{ClusterView, NodeStatus},
 };
@@ -161,6 +162,7 @@ impl Maintainer {
                 // A blackout may have come between the decision and the step.
                 look.report.obstacle = look.obstacle(step);
                 let is_clear = look.report.obstacle.is_none();
+                mark!("decided-turn-meets-an-obstacle", !is_clear);
                 if is_clear && is_steady {
                     look.actions.push(Action::Begin(step.clone()));
                 }

@@ -15,7 +15,7 @@ use crate::{
     bugs::{self, PlantedBug},
     fuzz::{self, Case, Exploration, Feature, Report},
     hostile::Lies,
-    marks::{self, MARKS, Reached},
+    marks::{self, Marks},
 };
 use clap::Args;
 
@@ -49,6 +49,12 @@ pub(crate) struct FuzzArgs {
     /// Skip the seeds without operations on whole apps
     #[arg(long)]
     projects: bool,
+    /// Skip the seeds that don't draw both removals and demotions of nodes
+    #[arg(long)]
+    removals: bool,
+    /// Skip the seeds without evictions of silent nodes
+    #[arg(long)]
+    evictions: bool,
     /// Run only the clusters whose machines can run out of memory
     #[arg(long)]
     memory: bool,
@@ -65,6 +71,15 @@ pub(crate) struct FuzzArgs {
     /// Fail if more runs need an exemption, such as `home-gone=12,no-majority=3`. Those that are not named have 0
     #[arg(long, value_name = "NAME=RUNS", value_delimiter = ',', value_parser = ceiling)]
     ceilings: Vec<(String, u64)>,
+    /// Fail if no run reaches one of these marks, such as `update-goes-back`
+    #[arg(long, value_name = "MARKS", value_delimiter = ',', value_parser = mark)]
+    marks: Vec<&'static str>,
+}
+
+fn mark(text: &str) -> Result<&'static str, &'static str> {
+    marks::all()
+        .find(|mark| *mark == text)
+        .ok_or("there is no such mark; the summary of a search lists them")
 }
 
 fn ceiling(text: &str) -> Result<(String, u64), &'static str> {
@@ -87,7 +102,8 @@ struct Total {
     covered: BTreeMap<String, u64>,
     /// The number of runs that have needed each exemption.
     exemptions: BTreeMap<&'static str, u64>,
-    marks: Reached,
+    /// For each mark, the number of runs that have reached it, and the lowest of their seeds.
+    marks: BTreeMap<&'static str, (u64, u64)>,
 }
 
 /// Runs the command.
@@ -127,11 +143,13 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                 || (args.zones && !features.contains(&Feature::Zones))
                 || (args.projects && !features.contains(&Feature::Projects))
                 || (args.mirrors && !features.contains(&Feature::Mirror))
+                || (args.evictions && !features.contains(&Feature::Evictions))
+                || (args.removals && !fuzz::has_removals_and_demotions(&case, &features))
             {
                 continue;
             }
             let run = || bugs::with_planted(args.bug, || fuzz::explore(&case, &features));
-            let (explored, reached) = marks::reached(run);
+            let (explored, reached) = marks::of(run);
             add(&total, &features, explored, &reached, args);
         }
     };
@@ -150,17 +168,15 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                         || args.zones
                         || args.mirrors
                         || args.projects
+                        || args.removals
+                        || args.evictions
                         || args.memory
                         || args.rounds,
                 );
             }
         }
     });
-    conclude(
-        total.into_inner().unwrap_or_default(),
-        started,
-        &args.ceilings,
-    )
+    conclude(total.into_inner().unwrap_or_default(), started, args)
 }
 
 fn processors() -> usize {
@@ -178,11 +194,14 @@ fn add(
     total: &Mutex<Total>,
     features: &[Feature],
     explored: Exploration,
-    reached: &[bool; MARKS.len()],
+    reached: &Marks,
     args: &FuzzArgs,
 ) {
     let Ok(mut total) = total.lock() else { return };
-    total.marks.add(reached);
+    for mark in reached {
+        let (runs, first) = total.marks.entry(mark).or_insert((0, u64::MAX));
+        (*runs, *first) = (*runs + 1, explored.report.seed.min(*first));
+    }
     let features = features
         .iter()
         .map(|one| format!("feature {one:?}").to_lowercase());
@@ -252,7 +271,8 @@ fn show_progress(
     ));
 }
 
-fn conclude(total: Total, started: Instant, ceilings: &[(String, u64)]) -> ExitCode {
+fn conclude(total: Total, started: Instant, args: &FuzzArgs) -> ExitCode {
+    let ceilings = &args.ceilings;
     let wall = started.elapsed().as_secs_f64();
     let virtual_s = total.virtual_time.as_secs_f64();
     for (fault, count) in &total.faults {
@@ -279,11 +299,18 @@ fn conclude(total: Total, started: Instant, ceilings: &[(String, u64)]) -> ExitC
             is_too_lenient = true;
         }
     }
-    for (mark, runs) in MARKS.iter().zip(total.marks.runs) {
+    for mark in marks::all() {
+        let (runs, seed) = total.marks.get(mark).copied().unwrap_or_default();
+        let example = (runs > 0).then(|| format!(", such as seed {seed}"));
         say(&format!(
-            "mark {mark:?}: in {runs} of {} runs",
-            total.marks.total
+            "mark {mark:?}: in {runs} of {} runs{}",
+            total.seeds,
+            example.unwrap_or_default()
         ));
+        if runs == 0 && args.marks.contains(&mark) {
+            say("  FAILED: a run must reach it");
+            is_too_lenient = true;
+        }
     }
     say(&format!(
         "virtual_s={virtual_s:.0} wall_s={wall:.1} events_per_s={:.0}",

@@ -55,6 +55,8 @@ pub enum Feature {
     Memory,
     /// Another cluster follows, whose machines are upgraded or rebooted in turn. Alone, this feature leaves out the first.
     Rounds,
+    /// Nodes evict members that are silent for a minute.
+    Evictions,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -106,6 +108,7 @@ impl Feature {
         all.extend((!case.lies.is_any() && rng.random_bool(0.25)).then_some(Self::Projects));
         all.extend((!case.lies.is_any() && rng.random_bool(0.05)).then_some(Self::Memory));
         all.extend((!case.lies.is_any() && rng.random_bool(0.1)).then_some(Self::Rounds));
+        all.extend((!case.lies.is_any() && rng.random_bool(0.1)).then_some(Self::Evictions));
         all
     }
 }

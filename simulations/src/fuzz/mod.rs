@@ -220,6 +220,12 @@ pub fn explore(case: &Case, features: &[Feature]) -> Exploration {
     }
 }
 
+/// Whether a case draws both removals and demotions.
+pub(crate) fn has_removals_and_demotions(case: &Case, features: &[Feature]) -> bool {
+    features.contains(&Feature::Roles)
+        && (Run::new(case, features.iter().copied().collect()).kinds).contains(&Fault::Removal)
+}
+
 struct Run<'a> {
     case: &'a Case,
     world: World,

@@ -56,13 +56,17 @@ impl Run<'_> {
         else {
             return;
         };
-        let roster = world.machines[by]
-            .peer
-            .iter()
-            .flat_map(|peer| peer.roster());
-        for node in Vec::from_iter(
-            roster.filter(|node| world.former_ids.contains_key(node) && world.registries_agree()),
-        ) {
+        // An evicted node is still a member.
+        let is_member = |node: &_| {
+            let mut trusts = world.machines[by]
+                .peer
+                .iter()
+                .map(|peer| peer.registry().trust());
+            trusts.any(|trust| trust.key_of(node).is_some() && !trust.is_revoked(node))
+        };
+        let wiped = world.former_ids.keys().copied();
+        for node in Vec::from_iter(wiped.filter(|node| is_member(node) && world.registries_agree()))
+        {
             tracing::info!(%node, "a person removes a node whose machine was wiped");
             world.audit.exempts(Exemption::Removal, true);
             world.order(by, Order::RemoveNode { node, force: true });

@@ -16,6 +16,8 @@ use crate::{
 
 /// How long nodes keep tombstones at least. It is short, so that a run sees many purges.
 const TOMBSTONE_AGE: Duration = Duration::from_secs(60);
+/// The same for evictions.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// Makes a cluster of this many machines. Some machines may not have joined yet, and some may be behind NATs. Power
 /// cuts may damage disks, images may take long to pull, and tasks may fail.
@@ -49,6 +51,9 @@ pub(super) fn world(
     }
     for machine in &mut world.machines {
         machine.tombstone_age = Some(TOMBSTONE_AGE);
+        machine.forget_after = features
+            .contains(&Feature::Evictions)
+            .then_some(FORGET_AFTER);
     }
     world.found_with(machines - outside);
     if rng.random_bool(0.3) {

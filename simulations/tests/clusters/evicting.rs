@@ -198,3 +198,30 @@ fn an_update_that_only_an_evicted_node_knows_replaces_the_older_version_of_the_o
     });
     assert!(is_updated, "{:?}", world.running_tasks("web"));
 }
+
+/// While the third machine is cut off, it writes what no returning node forgets: an eviction, or an entry about trust.
+#[test]
+fn an_evicted_node_returns_although_it_has_evicted_or_demoted_another_one() {
+    for demotes in [false, true] {
+        let mut world = cluster(4, 1);
+        if !demotes {
+            world.cut_power(3);
+        }
+        world.run_for(FORGET_AFTER * 2 / 3);
+        world.links.partition(&[2], &[0, 1, 3]);
+        if demotes {
+            crate::demoting::demote(&mut world, 2, 3).unwrap();
+        }
+        world.run_for(FORGET_AFTER * 2 / 3);
+        world.cut_power(2);
+        let mark = "evicting a node that was silent for too long. If it never comes back, remove it with: shoal node rm";
+        shoal_sim::marks::expect(mark, || world.run_for(FORGET_AFTER));
+        world.links.mend();
+        world.boot(2);
+        world.run_for(SECOND * 300);
+        assert!(world.registries_agree(), "demotes: {demotes}");
+        assert_eq!(roster_size(&world, 0), 3 + usize::from(demotes));
+        assert!(!world.accepts_orders(3));
+        create(&mut world, 2, "web");
+    }
+}

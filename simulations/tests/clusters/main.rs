@@ -41,6 +41,7 @@ mod secret_readers;
 mod secrets;
 mod short_cuts;
 mod singletons;
+mod situations;
 mod start_order;
 mod stolen;
 mod stores;

@@ -23,7 +23,7 @@ fn every_mark_is_in_the_sources_exactly_once() {
     let folders = ["membership/src", "scheduler/src"];
     let text = folders.map(|folder| sources(&root.join(folder)).unwrap());
     let text = text.concat();
-    for mark in marks::MARKS {
+    for mark in marks::all() {
         let quoted = format!("\"{mark}\"");
         assert_eq!(text.matches(&quoted).count(), 1, "{quoted}");
     }

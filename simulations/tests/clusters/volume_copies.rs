@@ -8,6 +8,7 @@ mod projects;
 
 mod settings;
 mod sickness;
+mod situations;
 
 use std::time::Duration;
 

@@ -198,3 +198,28 @@ fn a_removed_node_lets_go_at_once() {
         .order((first + 1) % 3, Order::RemoveNode { node, force: true });
     assert_ne!(home.holder_after(5), first);
 }
+
+/// On slow links, SWIM needs longer than a keeper does, above all while it probes another missing node.
+#[test]
+fn the_address_is_taken_before_its_holder_is_suspected() {
+    for (mark, missing, seconds) in [
+        ("address-silent-while-all-seem-up", 0, 11),
+        ("address-silent-while-a-node-is-missing", 1, 8),
+    ] {
+        shoal_sim::marks::expect(mark, || {
+            for seed in 0..4 {
+                let mut world = World::cluster(6, shoal_membership::Profile::Edge, seed);
+                list(&mut world, "default", ADDRESS).unwrap();
+                let lan = Lan::new(&world, ADDRESS.parse().unwrap());
+                let mut home = Home { world, lan, seed };
+                let holder = home.holder_after(60);
+                for other in 1..=missing {
+                    home.world.cut_power((holder + other) % 6);
+                }
+                assert_eq!(home.holder_after(120), holder);
+                home.world.cut_power(holder);
+                assert_ne!(home.holder_after(seconds), holder);
+            }
+        });
+    }
+}

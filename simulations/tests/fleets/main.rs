@@ -10,6 +10,7 @@ mod outages;
 mod plans;
 mod rollouts;
 mod rounds;
+mod situations;
 
 use std::{sync::Arc, time::Duration};
 

@@ -228,25 +228,27 @@ fn a_tombstone_is_purged_only_after_an_offline_shop_has_held_it() {
 
 #[test]
 fn a_singleton_that_may_run_in_only_one_zone_goes_on_without_its_uplink() {
-    for seed in 0..2 {
-        let mut world = fleet(2, seed);
-        let mut spec = till();
-        spec["Labels"] = json!({"shoal.singleton": "true"});
-        let zone = view(&mut world, 0).nodes[&world.machines[1].id()]
-            .spec
-            .zone()
-            .to_owned();
-        spec["TaskTemplate"]["Placement"]["Constraints"] =
-            json!([format!("node.labels.shoal.zone=={zone}")]);
-        deploy(&mut world, &spec).unwrap();
-        world.run_for(MINUTE * 2);
-        let before = tills(&world, 1);
-        assert_eq!(before.len(), 1);
-        cut(&mut world, 1);
-        world.run_for(MINUTE * 5);
-        assert_eq!(tills(&world, 1), before);
-        world.links.mend();
-        world.run_for(MINUTE * 3);
-        assert_eq!(tills(&world, 1), before);
-    }
+    shoal_sim::marks::expect("voter-behind-a-hub", || {
+        for seed in 0..2 {
+            let mut world = fleet(2, seed);
+            let mut spec = till();
+            spec["Labels"] = json!({"shoal.singleton": "true"});
+            let zone = view(&mut world, 0).nodes[&world.machines[1].id()]
+                .spec
+                .zone()
+                .to_owned();
+            spec["TaskTemplate"]["Placement"]["Constraints"] =
+                json!([format!("node.labels.shoal.zone=={zone}")]);
+            deploy(&mut world, &spec).unwrap();
+            world.run_for(MINUTE * 2);
+            let before = tills(&world, 1);
+            assert_eq!(before.len(), 1);
+            cut(&mut world, 1);
+            world.run_for(MINUTE * 5);
+            assert_eq!(tills(&world, 1), before);
+            world.links.mend();
+            world.run_for(MINUTE * 3);
+            assert_eq!(tills(&world, 1), before);
+        }
+    });
 }

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     gossip,
     lease::{Inquiry, Reply, VoterAnswer},
+    marks::mark,
     peer::{
         Effect, Knowledge, Outbox,
         replication::calls::{Calls, Purpose},
@@ -85,6 +86,7 @@ impl Leases {
             }
             // A demoted voter has heard that the young voters vote alone, and this node has forgotten it. So it knows them, and
             // that is all that they need from it.
+            mark!("voter-recalls-takeover");
             answer.reply = Reply::Confirmed {
                 number: voters.number,
                 highest: voters.floor,

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     gossip::{Answer, Query, open_message, seal_message},
     lease::{Reply, Request, VoterAnswer, VoterQuestion, Voters},
+    marks::mark,
     mirror::{Archive, RecordAnswer, RecordQuestion, Records},
     peer::{
         Effect, Knowledge, Outbox, Ticket,
@@ -55,6 +56,15 @@ impl Leases {
             },
         ) = (known.clock.now.boot, &mut self.recording);
         let (last, mut questions) = (asks_at.take().filter(|at| now < *at), Vec::new());
+        mark!(
+            "worker-asks-about-a-mirror",
+            known.desired.is_demoted()
+                && known
+                    .leased
+                    .exchanges
+                    .values()
+                    .any(|one| one.result().is_none())
+        );
         let may_hand_over = !known.desired.is_demoted() || is_handing_over(voters, &known.me());
         let all = known
             .leased
@@ -84,6 +94,8 @@ impl Leases {
                         Purpose::Records,
                         &Query::Records(Box::new(question.clone())),
                     );
+                } else {
+                    mark!("questions-about-mirrors-pile-up");
                 }
             }
         }

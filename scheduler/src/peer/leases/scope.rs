@@ -4,6 +4,7 @@ use shoal_membership::{NodeId, ServiceId};
 
 use crate::{
     lease::VoterId,
+    marks::mark,
     peer::knowledge::{Desired, Knowledge, desired::zones::is_zoned},
 };
 
@@ -47,6 +48,10 @@ impl Scope {
                 .filter(|node| self.trusts(desired, node)),
         );
         if trusted.is_empty() && *self == Self::Cluster {
+            mark!(
+                "voters-outside-of-the-centre",
+                desired.catalog.uses_zones() && desired.promoted().next().is_some()
+            );
             // Nodes of different zones may be unable to dial each other.
             let managers = |nodes: &[NodeId]| {
                 Vec::from_iter(

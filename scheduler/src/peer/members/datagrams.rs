@@ -5,6 +5,7 @@ use shoal_membership::NodeId;
 use super::{distant, relaying, uplinks::Linking};
 use crate::{
     gossip::{Signal, open_datagram},
+    marks::mark,
     peer::{
         knowledge::Knowledge,
         outbox::Outbox,
@@ -30,6 +31,7 @@ pub(crate) fn receive(
     relaying::heard_directly(known, from);
     let (signal, is_distant) = (Signal::of(packet), known.desired.is_distant(&from));
     let is_stuck = sync.is_stuck(known, from, heartbeat);
+    mark!("syncs-of-a-zone-are-stuck", is_stuck && is_distant);
     // Of the two ends of a link, usually only one starts syncs.
     match is_distant && !matches!(signal, Some(Signal::Pong)) && !is_stuck {
         true => known.desired.heard.insert(from, heartbeat),

@@ -14,6 +14,7 @@ use shoal_membership::NodeId;
 use super::vouching::{VOUCHERS_MAX, with_support};
 use crate::{
     gossip::{Heartbeat, Rumour, Signal, seal_message},
+    marks::mark,
     observed::ZoneReport,
     peer::{
         effect::Effect,
@@ -126,6 +127,14 @@ impl Linking {
                 .registry
                 .read(&Key::of(kind::NODE, node.to_string()))
         });
+        mark!(
+            "zone-rests-on-an-endorsement",
+            entries.iter().flatten().any(|one| !known
+                .desired
+                .registry
+                .endorsements_of(one)
+                .is_empty())
+        );
         // A worker that has lost its store also needs the endorsement of what it wrote as a manager.
         let writes = with_support(
             &known.desired,

@@ -15,6 +15,7 @@ use shoal_membership::NodeId;
 use super::evicting::is_order;
 use crate::{
     gossip::{Appeal, Dot, digest_of, seal_message},
+    marks::mark,
     peer::{Effect, Outbox, knowledge::Desired},
     registry::{Key, Signed, SignedBytes, WriteId, kind},
 };
@@ -52,6 +53,15 @@ impl Vouching {
         held.truncate(HELD_MAX);
         let held: Vec<Dot> = held.iter().map(|signed| Dot::of(&signed.write)).collect();
         self.asked = held.iter().copied().collect();
+        mark!(
+            "admitter-was-promoted",
+            desired.catalog.member(&me).is_some_and(|one| !writes_about(
+                desired,
+                kind::PROMOTION,
+                one.admitted_by
+            )
+            .is_empty())
+        );
         let appeal = Appeal {
             admissions: with_support(desired, admissions_of(desired, me), VOUCHERS_MAX),
             refused: self.refused.clone(),

@@ -40,6 +40,7 @@ use volume::{copies, moving};
 use super::{knowledge::desired::zones, replication::restored};
 use crate::{
     access::GrantId,
+    marks::mark,
     order::{Command, Drafted, Order, OrderError, WriteConcern},
     peer::{
         JoinDenied, Knowledge, Outbox, Ticket,
@@ -82,7 +83,10 @@ impl Outbox {
             WriteRequest::Machine { key, payload }
                 if !known.desired.may_find(&key, payload.as_deref()) => {}
             WriteRequest::Machine { key, payload }
-                if volume::ownership::undoes_restore(&known.desired, &key, payload.as_deref()) => {}
+                if volume::ownership::undoes_restore(&known.desired, &key, payload.as_deref()) =>
+            {
+                mark!("home-from-before-restore");
+            }
             WriteRequest::Order {
                 ticket,
                 order,

@@ -5,6 +5,7 @@ use shoal_membership::NodeId;
 
 use super::{draft::Draft, node_warnings, removal, token};
 use crate::{
+    marks::mark,
     order::OrderError,
     peer::{
         Knowledge, Outbox,
@@ -25,10 +26,17 @@ pub(super) fn check_demotion(
     let demotes = spec.role == NodeSpec::WORKER
         && node != known.me()
         && desired.promoted().any(|other| other == node);
-    match demotes && !known.life.has_synced && !known.life.remembers_cluster && !desired.knows_another() {
-        true => Err(OrderError::Unsupported(
-            "this node has not yet got the cluster's state from another node, so a demotion could lose services: try again when it has".into(),
-        )),
+    match demotes
+        && !known.life.has_synced
+        && !known.life.remembers_cluster
+        && !desired.knows_another()
+    {
+        true => {
+            mark!("demotion-without-state");
+            Err(OrderError::Unsupported(
+                "this node has not yet got the cluster's state from another node, so a demotion could lose services: try again when it has".into(),
+            ))
+        }
         false => Ok(()),
     }
 }

@@ -13,6 +13,7 @@ use shoal_membership::{
 
 use crate::{
     gossip::{Envelope, Letter, Query, open_message, seal_message},
+    marks::mark,
     peer::{Knowledge, Ticket},
 };
 
@@ -95,6 +96,10 @@ impl Detours {
                 && (nodes.is_near(node) || is_gateway(node))
                 && answers(node)
         }));
+        mark!(
+            "voter-behind-a-hub",
+            nodes.presence.is_distant(&voter) && all.iter().any(|node| !nodes.is_near(node))
+        );
         let first = (attempts * TRIED_AT_ONCE)
             .checked_rem(all.len())
             .unwrap_or(0);

@@ -14,6 +14,7 @@ use shoal_membership::{
 use super::calls::{Calls, Purpose};
 use crate::{
     gossip::{Heartbeat, Query, comparison},
+    marks::mark,
     peer::{Config, Knowledge, Outbox, Timing, outbox::rumours},
 };
 
@@ -301,6 +302,7 @@ impl Sync {
             .then(|| admitter_of_unmet(known))
             .flatten()
             .filter(|node| Some(*node) != any);
+        mark!("admitter-is-asked-for-a-member", admitter.is_some());
         for peer in any.into_iter().chain(admitter) {
             let members = known.nodes.membership.digest();
             let question = Query::Compare {

@@ -9,6 +9,7 @@ use shoal_membership::NodeId;
 
 use super::{Running, missing::Missing};
 use crate::{
+    marks::mark,
     peer::{Knowledge, Outbox},
     placement,
     reconcile::{LocalTask, SlotKey},
@@ -64,6 +65,8 @@ impl Running {
                     .iter()
                     .any(|live| sharers.contains(live))
             {
+                mark!("first-data-contested", catalog.home(&slot).is_none());
+                mark!("lost-data-contested", catalog.home(&slot).is_some());
                 return Err(Missing::anywhere(
                     "preparing; waits until the nodes agree where its volumes belong".to_owned(),
                 ));
@@ -107,6 +110,7 @@ impl Running {
                 .filter(is_misplaced)
                 .map(|task| task.report.id),
         ) {
+            mark!("first-task-misplaced");
             self.stop_task(known, out, id, "its data belongs on another node");
         }
     }

@@ -15,6 +15,7 @@ use shoal_membership::NodeId;
 use super::{Running, missing::Missing, updating};
 use crate::{
     job::Job,
+    marks::mark,
     payload::{VolumeHome, json},
     peer::{
         Knowledge, Outbox,
@@ -212,6 +213,8 @@ impl Running {
                 continue;
             };
             if is_running && is_active && known.life.stopping.is_none() {
+                mark!("task-claims-lost-home", is_lost);
+                mark!("homes-tie", is_tie);
                 let epoch = *epoch;
                 claims.push((slot, VolumeHome { epoch, ..own }));
             }
@@ -307,6 +310,10 @@ pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
                 && updating::is_first_manager_for(&known.desired, &known.nodes, task.service)
             {
                 let former = known.desired.catalog.home(&slot);
+                mark!(
+                    "worker-recreates-lost-data",
+                    former.is_some_and(|one| one.node != home.node)
+                );
                 found.extend(ownership::taken_by_first_use(
                     &known.desired,
                     slot.1,

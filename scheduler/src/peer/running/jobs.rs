@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Running;
 use crate::{
+    marks::mark,
     peer::{
         Knowledge, Outbox,
         knowledge::{Desired, desired::service::Service},
@@ -102,7 +103,12 @@ impl Running {
     pub(super) fn note_adopted_runs(&mut self, known: &Knowledge, out: &mut Outbox) {
         if known.life.has_synced {
             for id in std::mem::take(&mut self.adopted_runs) {
+                let before = self.runs.len();
                 self.note_run(known, out, id);
+                mark!(
+                    "run-ended-before-its-job-was-known",
+                    self.runs.len() > before
+                );
             }
         }
     }

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     lease::{GRACE_MAX, Hold, Voters, length},
+    marks::mark,
     peer::{
         Effect, Knowledge, Outbox,
         knowledge::{Leased, leased::lease_of},
@@ -244,6 +245,7 @@ impl Running {
             .get(&id)
             .is_some_and(|spec| singleton.gap.needs_sync(known, spec))
         {
+            mark!("returned-home-waits-for-a-sync");
             return Err(Missing::anywhere(
                 "preparing; checks that no other node has restored its data".to_owned(),
             ));
@@ -326,6 +328,7 @@ impl Running {
             }
             // Nor does a task that waits for a mirror. If this node may mount it, the mirror asks for the leases.
             if !is_with_runtime(task) && self.mirroring.check(known, spec).is_err() {
+                mark!("task-waits-for-its-mirror");
                 return true;
             }
             // The fence hears of no further renewals, so it kills the task. But nobody knows whether that succeeds. So

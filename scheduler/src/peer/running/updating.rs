@@ -12,6 +12,7 @@ use shoal_membership::NodeId;
 use super::turns;
 use crate::update::has_failed;
 use crate::{
+    marks::mark,
     payload::{UpdateFinding, json},
     peer::{
         Knowledge, Outbox,
@@ -115,6 +116,7 @@ impl Updating {
             false => rollout.look(now),
         };
         if let Some(until) = former.held_until((id, update), &progress, &slots, now) {
+            mark!("update-goes-back");
             self.held.insert((id, update), until);
             progress.hold_until(until, &slots);
         }
@@ -125,6 +127,16 @@ impl Updating {
             None if progress.is_finished && is_planned => success(stage),
             None => None,
         };
+        mark!(
+            "finished-update-goes-on",
+            stage.goes_on()
+                && !progress.is_finished
+                && former.heard.contains_key(&(id, update))
+                && former
+                    .progress
+                    .get(&id)
+                    .is_some_and(|one| one.is_finished && one.failed.is_none())
+        );
         let due = found.filter(|_| stage.goes_on()).and_then(|found| {
             let wait = match service.spec.is_per_zone() {
                 true => turns::in_fleet(known, id),
@@ -279,10 +291,12 @@ fn tasks_of(known: &Knowledge, services: &BTreeSet<ServiceId>) -> BTreeMap<Servi
         if report.update == service.update && report.template == service.template {
             seen.is_touched = true;
             seen.has_started |= has_started(report);
-            if has_failed(report, service.update_config().monitor())
-                && (holds || !tries_again(service))
-            {
-                seen.failed = Some(seen.failed.map_or(report.id, |id| id.min(report.id)));
+            if has_failed(report, service.update_config().monitor()) {
+                if holds || !tries_again(service) {
+                    seen.failed = Some(seen.failed.map_or(report.id, |id| id.min(report.id)));
+                } else {
+                    mark!("failure-on-a-dead-node");
+                }
             }
         }
     };
@@ -363,7 +377,11 @@ fn slots_seen(
             Some(owner) => owner.is_some(),
             None => match slot {
                 Slot::Node(node) => {
-                    placing.in_flight.is_some() && seen.is_touched && knowledge.is_eligible(&node)
+                    let is_coming = placing.in_flight.is_some()
+                        && seen.is_touched
+                        && knowledge.is_eligible(&node);
+                    mark!("update-meets-a-returned-node", is_coming && !seen.runs);
+                    is_coming
                 }
                 Slot::Number(_) => true,
             },

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use shoal_membership::NodeId;
 
 use crate::{
+    marks::mark,
     payload::VolumeMove,
     peer::{
         Knowledge, Outbox,
@@ -109,6 +110,7 @@ fn ordered(desired: &Desired, slot: &SlotKey) -> Option<Wish> {
     let to: NodeId = order.to.parse().ok()?;
     // The node that took the order may have known other zones.
     let leaves_zone = desired.catalog.per_zone().contains(&slot.0) && desired.is_distant(&to);
+    mark!("move-would-leave-zone", order.id != 0 && leaves_zone);
     let is_valid = order.id != 0
         && !leaves_zone
         && to != desired.me()

@@ -320,3 +320,63 @@ fn all_nodes_agree_on_who_is_demoted_in_any_order_of_events() {
         );
     }
 }
+
+#[test]
+fn a_resignation_goes_with_its_demotion() {
+    let mut all = registries(3);
+    let demotion = demote(&mut all[1], id(3), 1);
+    all[2].merge(demotion.clone());
+    resign(&mut all[2]);
+    assert_eq!(all[2].of_kind("system", kind::RESIGNATION).count(), 1);
+    all[2].let_go(&ids(&demotion));
+    assert_eq!(all[2].digests().root(), all[0].digests().root());
+}
+
+#[test]
+fn the_writes_of_a_node_go_with_its_refused_admission() {
+    let mut all = registries(2);
+    let (key, payload) = admission(3);
+    let admitted = publish(&mut all[1], vec![(key, payload.unwrap())]);
+    let mut newcomer = Registry::new(cluster(), secret(3), 1, 0);
+    newcomer.merge(dump(&all[1]));
+    all[1].merge(vec![write(&mut newcomer, "web", Some("one"))]);
+    assert!(super::payload(&all[1], "web").is_some());
+    all[1].let_go(&ids(&admitted));
+    assert_eq!(all[1].digests().root(), all[0].digests().root());
+}
+
+#[test]
+fn a_write_stays_endorsed_if_one_of_two_endorsements_is_removed() {
+    let mut all = registries(3);
+    let early = write(&mut all[2], "early", Some("one"));
+    let hash = early.clone().open().unwrap().hash;
+    all[0].merge(vec![early]);
+    demote(&mut all[0], id(3), 1);
+    let second = endorse(id(1), &[hash, 7].into());
+    let key = second[0].0.clone();
+    publish(&mut all[0], second);
+    let removal = all[0].prepare(key, None, Duration::from_secs(10));
+    all[0].apply(removal);
+    let early = all[0].read(&Key::of("thing", "early")).unwrap();
+    assert!(all[0].check_author(&early).is_ok());
+}
+
+/// A worker may lie, so it is believed only about writes that this node would refuse, too.
+#[test]
+fn a_worker_gives_up_its_void_endorsement_but_no_valid_write_if_a_relay_refuses_them() {
+    let mut all = registries(3);
+    let mut refused = publish(&mut all[2], endorse(id(3), &[7].into()));
+    refused.push(write(&mut all[0], "valid", Some("one")));
+    demote(&mut all[0], id(3), 1);
+    let everything = dump(&all[0]);
+    all[2].merge(everything);
+    for (by, count) in [(Refuser::Worker, 0), (Refuser::Relay, 1)] {
+        let given_up = all[2].remedy(&ids(&refused), by, false).give_up;
+        let kinds = Vec::from_iter(given_up.iter().map(|one| &*one.write.key.kind));
+        assert_eq!(kinds, [kind::ENDORSEMENT][..count]);
+    }
+}
+
+fn ids(writes: &[SignedBytes]) -> Vec<WriteId> {
+    Vec::from_iter(writes.iter().map(|one| one.clone().open().unwrap().id()))
+}

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn mirrored(is_on: bool, version: u32) -> Value {
+pub(super) fn mirrored(is_on: bool, version: u32) -> Value {
     let mut spec = spec(DB, &[("mirror", &is_on.to_string()), ("every", "1h")]);
     spec["Labels"]["com.docker.stack.namespace"] = json!("shop");
     spec["TaskTemplate"]["ForceUpdate"] = json!(version);
@@ -10,14 +10,14 @@ fn mirrored(is_on: bool, version: u32) -> Value {
 }
 
 /// The new task writes when it starts.
-fn deploy(world: &mut World, machine: usize, spec: &Value) {
+pub(super) fn deploy(world: &mut World, machine: usize, spec: &Value) {
     let order = update(world, machine, spec);
     ordered(world, machine, order);
     pass(world, SECOND * 30);
 }
 
 /// The first machine is the home. Its last write is in no copy.
-fn with_mirror(machines: usize, seed: u64) -> World {
+pub(super) fn with_mirror(machines: usize, seed: u64) -> World {
     let mut world = with(&[DB], &[("every", "1h")], machines, seed);
     for version in 0..2 {
         deploy(&mut world, 0, &mirrored(true, version));

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     capacity::{Cluster, Failover, Fate, Part},
+    marks::mark,
     observed::{GroupReport, Persistence, Phase},
     peer::{Knowledge, knowledge::leased::lease_of},
     reconcile::SlotKey,
@@ -344,6 +345,10 @@ fn home(
         let lost_at = known.nodes.presence.changed_at(&node);
         let is_unwitnessed = lost_at <= majority_since
             || (known.nodes.outages.is_unheard(&node) && !known.desired.is_distant(&node));
+        mark!(
+            "outage-missed-by-swim",
+            is_gone && is_unwitnessed && lost_at > majority_since
+        );
         let since = majority_since
             .filter(|_| is_gone)
             .map(|since| since.max(lost_at.unwrap_or_default()));

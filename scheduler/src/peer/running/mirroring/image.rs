@@ -7,6 +7,7 @@ use shoal_membership::NodeId;
 use super::{Usage, app::App, claiming::Claiming, replicas};
 use crate::{
     lease::{Voters, length},
+    marks::mark,
     mirror::{Duty, ImageStatus, REPLICAS, Record, Serving},
     observed::ImageReport,
     payload::{Restore, VolumeHome},
@@ -289,7 +290,15 @@ impl Image {
                 .claiming
                 .read_at
                 .is_some_and(|at| known.clock.now.monotonic < at + STALE_READS_EVERY);
+        mark!("stale-replica-rests", self.is_waiting && rests);
         if self.is_waiting && !rests {
+            mark!(
+                "replica-reminds-the-voters",
+                self.claiming.read_at.is_some()
+                    && self
+                        .reminder(known, name)
+                        .is_some_and(|one| one.stamp > self.claiming.latest.record.stamp)
+            );
             self.claiming
                 .read(known, out, name, self.reminder(known, name));
         }
@@ -318,6 +327,10 @@ impl Image {
 
     /// With the leases of the tasks, a new primary knows that those of the old one have ended. A donor runs no tasks.
     fn want_leases(&mut self, known: &Knowledge, name: &str) {
+        mark!(
+            "replica-feeds-a-stale-home",
+            self.is_donor && !self.is_taking_over
+        );
         let slots = self
             .app
             .copied

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Mirroring, Usage, image::Image};
 use crate::{
+    marks::mark,
     mirror::Duty,
     peer::{
         Knowledge, Outbox,
@@ -27,6 +28,11 @@ fn volumes_of(spec: &ServiceSpec) -> impl Iterator<Item = String> {
 impl Image {
     /// Whether the replica has a volume that has not left the image since.
     fn lists(&self, volume: &str) -> bool {
+        mark!(
+            "stale-replica-lists-a-volume",
+            self.status.header.volumes.contains_key(volume)
+                && !self.record().volumes.contains_key(volume)
+        );
         [&self.status.header, self.record()]
             .iter()
             .all(|record| record.volumes.contains_key(volume))
