@@ -139,11 +139,6 @@ fn why_stranded(world: &World, short: &Shortage<'_>) -> Option<Exemption> {
     if homes.iter().any(is_recorded) {
         homes.retain(is_recorded);
     }
-    // Without any data, an app of `shoal compose` starts only on the machine with its folder.
-    let first = spec.first_home().and_then(|node| view.nodes.get(&node));
-    if homes.is_empty() && first.is_some_and(|node| node.spec.availability == Availability::Pause) {
-        return Some(Exemption::HomePaused);
-    }
     let node = |index: &usize| view.nodes.get(&world.machines[*index].id());
     // Workers neither hand data over nor get any, except inside their zone.
     let is_trusted =
