@@ -16,7 +16,7 @@ use crate::{
 
 /// How long nodes keep tombstones at least. It is short, so that a run sees many purges.
 const TOMBSTONE_AGE: Duration = Duration::from_secs(60);
-/// The same for evictions.
+/// How long a member must be silent to be evicted, in runs with evictions. Real clusters wait 30 days.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// Makes a cluster of this many machines. Some machines may not have joined yet, and some may be behind NATs. Power

@@ -52,7 +52,7 @@ pub struct Observations {
     pub(crate) deaths: u64,
     /// Restarts of this node's tasks.
     pub restarts: BTreeMap<ServiceId, u64>,
-    /// What is wrong now, as far as this type has the subjects.
+    /// What is wrong now, without the alarms that the released `Subject` cannot name.
     pub alarms: BTreeMap<super::Subject, String>,
     /// All that is wrong now.
     pub(crate) current: Alarms,

@@ -34,7 +34,7 @@ pub struct Entry {
     /// A word for programs, such as `node-down`, `move` or `order`.
     pub kind: String,
     pub text: String,
-    /// The alarm that begins or ends with this entry, if this type has its subject.
+    /// The alarm that begins or ends with this entry, unless the released `Subject` cannot name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<compat::Subject>,
 }

@@ -32,7 +32,7 @@ use crate::{
 use shoal_api_types::apps::request::{AppRequest, Change, ObjectKind};
 use shoal_scheduler::{app::OperationKind, order::AppOptions};
 
-/// The app runs meanwhile. A busy engine on a small machine can need a good part of this.
+/// How long `down` waits until a machine has named the app's images. The app runs meanwhile, and a busy engine can be slow.
 const NAMING_TIME_MAX: Duration = Duration::from_secs(120);
 /// `down` must not wait long for a machine that is gone.
 const NAMING_TIME_MAX_IF_DOWN: Duration = Duration::from_secs(10);
