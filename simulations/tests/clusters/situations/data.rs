@@ -81,7 +81,7 @@ fn a_task_with_data_is_not_replaced_by_one_without() {
             let mut world = World::cluster(3, Profile::Lan, seed);
             create(&mut world, DB, "node.labels.here==yes");
             world.links.partition(&[1], &[0, 2]);
-            for machine in [seed as usize % 2, 1 - seed as usize % 2] {
+            for machine in if seed % 2 == 0 { [0, 1] } else { [1, 0] } {
                 label(&mut world, machine);
                 world.run_for(SECOND * 30);
             }
