@@ -102,6 +102,14 @@ fn two_halves_that_evicted_each_other_merge_without_losing_anything() {
         assert_eq!([0, 1, 2, 3].map(|index| roster_size(&world, index)), [2; 4]);
         create(&mut world, 1, "left-late");
         create(&mut world, 3, "right-late");
+        // SWIM looks for the dead only as long as an agent runs.
+        if seed % 2 == 1 {
+            for index in 0..4 {
+                world.cut_power(index);
+                world.boot(index);
+            }
+            world.run_for(SECOND * 60);
+        }
         world.links.mend();
         let is_whole = world.run_until(SECOND * 300, |world| {
             world.registries_agree() && (0..4).all(|index| roster_size(world, index) == 4)

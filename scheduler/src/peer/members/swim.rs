@@ -244,10 +244,11 @@ pub(crate) fn encoded_members(nodes: &Nodes) -> Vec<u8> {
     codec::encode(&nodes.membership.member_list())
 }
 
-/// Whether to try to reach a node. It must be on the roster, unless this node doesn't know the roster yet.
+/// Whether to try to reach a node. It must be a member, unless this node doesn't know the members yet. An evicted member counts:
+/// it may have evicted this node, too, and then neither would look for the other.
 pub(crate) fn may_announce_to(desired: &Desired, node: &NodeId) -> bool {
-    let roster = desired.catalog.roster();
-    *node != desired.me() && (roster.contains_key(node) || roster.len() <= 1)
+    let catalog = &desired.catalog;
+    *node != desired.me() && (catalog.member(node).is_some() || catalog.roster().len() <= 1)
 }
 
 #[cfg(test)]
