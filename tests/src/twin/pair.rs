@@ -200,7 +200,8 @@ impl<'a> Pair<'a> {
         moment.after = &after;
         for (index, ledger) in ledgers.into_iter().enumerate() {
             if let Some(ledger) = ledger {
-                self.add_ledger(&mut sights[index], index, &ledger, &taken);
+                let is_shoal = index == 0 && (moment.before.hold("shoal") || after.hold("shoal"));
+                self.add_ledger(&mut sights[index], (index, is_shoal), &ledger, &taken);
                 progress.runs[index] = ledger.last_start;
             } else {
                 progress.runs[index].clear();
@@ -318,7 +319,14 @@ impl<'a> Pair<'a> {
         }
     }
 
-    fn add_ledger(&self, sight: &mut Sight, index: usize, ledger: &Ledger, taken: &Taken) {
+    /// `is_shoal`: whether Shoal ran the app before or after the step. Then a loss is a difference even if Compose loses writes, too.
+    fn add_ledger(
+        &self,
+        sight: &mut Sight,
+        (index, is_shoal): (usize, bool),
+        ledger: &Ledger,
+        taken: &Taken,
+    ) {
         let side = &self.sides[index];
         let allowed = taken.forecast.filter(|_| index == 0);
         let is_foreseen = |at: Instant| {
@@ -331,7 +339,7 @@ impl<'a> Pair<'a> {
             .count()
         {
             0 => "none".to_owned(),
-            count if index == 0 => format!("{count} of {}", side.client.acknowledged().len()),
+            count if is_shoal => format!("{count} of {}", side.client.acknowledged().len()),
             _ => "some".to_owned(),
         };
         side.client.forget(&ledger.lost);
