@@ -126,6 +126,29 @@ fn two_halves_that_evicted_each_other_merge_without_losing_anything() {
 }
 
 #[test]
+fn removed_nodes_stop_although_they_have_evicted_all_that_know_of_it() {
+    let mut world = cluster(4, 1);
+    world.links.partition(&[0, 1], &[2, 3]);
+    world.run_for(FORGET_AFTER + SECOND * 300);
+    assert_eq!([0, 1, 2, 3].map(|index| roster_size(&world, index)), [2; 4]);
+    for removed in [0, 1] {
+        let node = world.machines[removed].id();
+        let ticket = world.order_with(
+            2,
+            Order::RemoveNode { node, force: true },
+            WriteConcern::One,
+        );
+        let outcome = world.outcome(2, ticket);
+        assert!(
+            matches!(outcome, Some(Outcome::Ordered(Ok(_)))),
+            "{outcome:?}"
+        );
+    }
+    world.links.mend();
+    assert!(world.run_until(SECOND * 120, |world| world.running() == [2, 3]));
+}
+
+#[test]
 fn an_evicted_machine_is_still_shown_and_can_be_removed() {
     let mut world = cluster(3, 4);
     let stolen = world.machines[2].id();

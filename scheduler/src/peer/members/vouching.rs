@@ -44,7 +44,7 @@ impl Vouching {
     /// Handles the refusal of a connection: sends the member this node's admission and those that it depends on. Also
     /// asks which orders the member lacks, in case this node was removed.
     pub(crate) fn turned_away(&mut self, desired: &Desired, out: &mut Outbox, by: NodeId) {
-        if desired.was_removed || !desired.catalog.roster().contains_key(&by) {
+        if desired.was_removed || desired.catalog.member(&by).is_none() {
             return;
         }
         let me = desired.me();
