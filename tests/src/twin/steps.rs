@@ -149,6 +149,7 @@ pub(crate) const STEPS: &[Step] = &[
     step("wait", 2, "made", "").both("sleep 25"),
     step("copies", 10, "shoal !copies", "copies made runs !stopped !edited").both("c up -d").shoal("c up -d --copies 2 --copy-every 10s --restore-after 20s"),
     step("move", 6, "shoal made runs three !stopped", "away").shoal("shoal volume move ${APP}_db 1 $(other_machine)").costs(Cost::Restart),
+    step("move-migration", 0, "shoal made runs three !stopped migration", "away").shoal("shoal volume move ${APP}_migrate 1 $(other_machine)").costs(Cost::Restart),
     step("snapshot", 2, "shoal made", "").shoal("shoal snapshot create $APP"),
     step("drill", 4, "shoal made runs copies three !stopped !failing-check !crash-loop", "").shoal("until_copied; shoal drill $APP"),
     step("up-elsewhere", 20, "!shoal known made runs three", "").shoal("elsewhere shoal compose -p $APP up -d || true"),

@@ -7,6 +7,7 @@ use shoal_api_types::objects::{AppMove, MachineMemory, Rebalance};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     capacity::{Cluster, Move},
+    task::{ServiceId, Slot, TaskState},
     view::ClusterView,
 };
 
@@ -58,10 +59,20 @@ fn describe(view: &ClusterView, planned: &Move) -> AppMove {
         .iter()
         .map(|part| part.footprint.memory)
         .fold(0, u64::saturating_add);
-    let firsts = parts
-        .iter()
-        .filter(|part| part.has_data())
-        .map(|part| part.slots[0]);
+    // The command waits for these slots, so a finished migration must not stand for its database.
+    let runs = |slot: &(ServiceId, Slot)| {
+        let mut tasks = view.tasks.values().map(|task| &task.report);
+        view.homes.contains_key(slot)
+            && tasks
+                .any(|task| (task.service, task.slot) == *slot && task.state == TaskState::Running)
+    };
+    let firsts = parts.iter().filter(|part| part.has_data()).map(|part| {
+        part.slots
+            .iter()
+            .copied()
+            .find(runs)
+            .unwrap_or(part.slots[0])
+    });
     one.slots = firsts
         .filter_map(|(id, slot)| Some((view.services.get(&id)?.spec.name.clone(), slot.number()?)))
         .collect();

@@ -12,7 +12,7 @@ use crate::{
     format::{human, words::harmless},
     session::Session,
     wait,
-    wait::{EarlierUpdates, Wait},
+    wait::{EarlierUpdates, Goal, Wait},
 };
 
 const PATH: &str = "/shoal/v1/volumes/move";
@@ -134,7 +134,7 @@ async fn order(session: &mut Session, args: &MoveArgs, node: &str) -> Result<Str
     answer.id()
 }
 
-/// Waits until the data has moved, and the task runs.
+/// Waits until the data has moved, and the task runs, unless it has done its work.
 async fn finish(
     session: &mut Session,
     args: &MoveArgs,
@@ -171,7 +171,7 @@ async fn finish(
             args.service
         ),
     };
-    wait::run(session, &wait).await
+    wait::run_until(session, &wait, Goal::Resumed).await
 }
 
 /// Shows the progress of the order with this id, until the data is on the node with this id.

@@ -12,8 +12,10 @@ const NOT_STARTED: &str = "starting container failed";
 pub(crate) enum Goal {
     /// Its task runs.
     Running,
-    /// Its task runs, or has ended without an error.
+    /// Its task is healthy, or has ended without an error.
     RunningOrComplete,
+    /// Its task runs, healthy or not, or has ended without an error. A move does not repeat a migration.
+    Resumed,
     /// Its container was started, whatever has become of it.
     Started,
 }
@@ -21,12 +23,12 @@ pub(crate) enum Goal {
 impl Goal {
     /// Counts the slots that have reached this goal as running.
     pub(super) fn apply(self, snapshot: &mut Snapshot) {
-        if self == Self::Running {
+        if matches!(self, Self::Running | Self::Resumed) {
+            let is_done = |slot: &mut Slot| {
+                slot.state == "running" || (self == Self::Resumed && slot.state == "complete")
+            };
             for service in &mut snapshot.services {
-                let unhealthy = service
-                    .waiting
-                    .extract_if(.., |slot| slot.state == "running");
-                service.running += unhealthy.count() as u64;
+                service.running += service.waiting.extract_if(.., is_done).count() as u64;
             }
             return;
         }
