@@ -16,6 +16,9 @@ const SHORTENED: &[&str] = &[
     "volume port always pull-always two-platforms: JOIN begin update-other-platform up up@2 pull-and-up leave",
     "folder port unless-stopped profile: JOIN begin up-with-profile pull-and-up down-one-and-up down-and-up leave",
     "folder host-network always quick-check: JOIN begin copies update-badly leave",
+    // What has ended or was stopped.
+    "volume port always migration: JOIN begin move-migration leave",
+    "volume port always: begin copies docker-stop JOIN wait leave",
     // Edits of a config, with `up` on other machines.
     "folder port read-only-config: JOIN begin down@2 edit-config up@3 edit-config up@2 edit-config leave",
     // Plain Compose.

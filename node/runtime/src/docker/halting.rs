@@ -111,11 +111,15 @@ impl Watcher {
         }
     }
 
-    /// Keeps a slot halted after a reboot, a lost lease or an update. A user's order to start it changes its template.
+    /// Keeps a slot halted after a reboot, a lost lease, an update or a change of its protection. A user's order to start it forces an update.
     pub(super) fn inherit_halt(&self, last: &Assignment) {
+        let spec = &self.launch.spec;
+        let is_forced = spec.task_template.force_update != last.spec.task_template.force_update;
         if self.shared.ends.is_halted(last.task)
             && last.moves == self.launch.moves
-            && (last.template == self.launch.template || self.launch.spec.is_update_of(&last.spec))
+            && (last.template == self.launch.template
+                || spec.is_update_of(&last.spec)
+                || (spec.is_same_version(&last.spec) && !is_forced))
         {
             self.shared.ends.set_halted(self.task(), true);
             self.shared
