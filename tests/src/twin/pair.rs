@@ -200,7 +200,9 @@ impl<'a> Pair<'a> {
         moment.after = &after;
         for (index, ledger) in ledgers.into_iter().enumerate() {
             if let Some(ledger) = ledger {
-                let is_shoal = index == 0 && (moment.before.hold("shoal") || after.hold("shoal"));
+                let is_shoal = index == 0
+                    && (moment.before.hold("shoal")
+                        || (moment.before.hold("made") && after.hold("shoal")));
                 self.add_ledger(&mut sights[index], (index, is_shoal), &ledger, &taken);
                 progress.runs[index] = ledger.last_start;
             } else {
@@ -319,7 +321,7 @@ impl<'a> Pair<'a> {
         }
     }
 
-    /// `is_shoal`: whether Shoal ran the app before or after the step. Then a loss is a difference even if Compose loses writes, too.
+    /// `is_shoal`: whether Shoal ran the app before the step, or has taken its containers over. Then a loss is a difference even if Compose loses writes, too.
     fn add_ledger(
         &self,
         sight: &mut Sight,
