@@ -7,7 +7,7 @@ use shoal_membership::{NodeId, PublicKey};
 use super::{
     Effect, MembershipCheck, Peer, Ticket,
     members::{
-        returning, swim,
+        swim,
         vouching::{self, PROOF_MAX, VOUCHERS_MAX},
     },
     replication::{
@@ -91,11 +91,7 @@ impl Peer {
                 want_writes,
                 want_records,
             } => {
-                let returning::Admitted {
-                    writes,
-                    mut refused,
-                } = returning::admit(&self.known.desired, &from, writes);
-                refused.extend(self.take_writes(writes).unendorsed);
+                let refused = self.take_writes(writes).unendorsed;
                 self.take_records(records);
                 swim::take_members(&mut self.known.nodes, &self.known.clock, &members);
                 let (registry, observed) =
@@ -108,8 +104,7 @@ impl Peer {
                     return Some(Answer::Busy);
                 }
                 let wanted = writes.len();
-                let writes = returning::admit(&self.known.desired, &from, writes).writes;
-                let refused = wanted - writes.len() + self.take_writes(writes).refused_count;
+                let refused = self.take_writes(writes).refused_count;
                 if refused > 0 {
                     return Some(Answer::NotHeld(format!(
                         "{refused} of {wanted} writes were refused"
@@ -164,8 +159,7 @@ impl Peer {
                     .heard_from(from, self.known.clock.now);
                 self.out.rumours.heard_from = Some(from);
                 self.out.rumours.source = Some(from);
-                let writes = returning::admit(&self.known.desired, &from, rumour.writes).writes;
-                self.take_writes(writes);
+                self.take_writes(rumour.writes);
                 self.take_records(rumour.records);
             }
             Err(error) => tracing::debug!(%from, %error, "dropping a rumour that can't be read"),
@@ -379,7 +373,7 @@ impl Peer {
             !wanted.is_cut && keys.len() >= wanted.writes && records.len() >= wanted.records
         });
         let is_complete = wanted.as_ref().is_some_and(|wanted| wanted.is_settled);
-        let writes = returning::admit(&self.known.desired, &peer, writes).writes;
+
         self.take_writes_after_refusals(&peer, &refused, writes);
         self.take_records(records);
         self.known.life.has_traded |= wanted.is_some();

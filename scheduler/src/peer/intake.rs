@@ -6,7 +6,7 @@ use shoal_membership::NodeId;
 
 use super::{
     Effect, Peer, Ticket,
-    members::{distant, evicting::key_of, introducing, returning, swim},
+    members::{distant, evicting, introducing, swim},
     outbox::disk::InFlight,
     replication::{endorsing, restored},
 };
@@ -98,8 +98,8 @@ impl Peer {
                 &mut self.out,
             );
         }
-        for key in changed.iter().filter(|key| key.kind == kind::EVICTION) {
-            self.eviction_changed(key);
+        if changed.iter().any(|key| key.kind == kind::EVICTION) {
+            evicting::end_own_eviction(&self.known.desired, &mut self.out);
         }
         self.members
             .tokens
@@ -217,60 +217,6 @@ impl Peer {
         self.take_writes(writes);
         self.out.disk.put_changed(dropped.iter().cloned());
         self.registry_changed(&dropped);
-    }
-
-    /// Reacts to a changed eviction entry. If this node was evicted, it starts to fetch the cluster's state again.
-    pub(super) fn eviction_changed(&mut self, key: &Key) {
-        let own = key_of(&self.known.me());
-        if *key != own || self.known.desired.is_returning() {
-            return;
-        }
-        let Some(written) = self.known.desired.registry.read(&own) else {
-            return;
-        };
-        let author = written.write.author.node;
-        if self.known.desired.registry.read(&key_of(&author)).is_some() {
-            tracing::warn!(by = %author, "two parts of the cluster evicted each other: merging them, no data is deleted");
-            self.out
-                .record_fact(&self.known.desired, key_of(&author), None);
-            self.out.record_fact(&self.known.desired, own, None);
-            return;
-        }
-        tracing::warn!(by = %author, "this node was evicted because it was away for too long: fetching the cluster's state again");
-        let held = returning::orders_held(&self.known.desired);
-        let dropped = self.known.desired.registry.forget_all_but_trust();
-        // The orders stay on the disk.
-        let others = dropped.iter().filter(|key| !held.contains_key(key));
-        self.out.disk.put_changed(others.cloned());
-        self.known.desired.returning = Some(held);
-        self.registry_changed(&dropped);
-    }
-
-    /// Ends this node's return after an eviction, once a member has exactly the same registry. Then this node has
-    /// fetched the whole state.
-    pub(super) fn poll_return(&mut self) {
-        if !self.known.desired.is_returning() || !self.known.desired.agrees_with_a_member() {
-            return;
-        }
-        let held = self.known.desired.returning.take().unwrap_or_default();
-        let registry = &mut self.known.desired.registry;
-        let writes = held.values().flatten();
-        let writes = writes.filter(|signed| !registry.was_purged(signed));
-        let writes = writes.map(|signed| signed.to_bytes()).collect();
-        let received = registry.restore(writes);
-        tracing::info!(
-            writes = received.new.len(),
-            "this node has fetched the cluster's state: publishing the orders that the others lack"
-        );
-        for signed in received.new {
-            self.out.rumours.tell_write(signed);
-        }
-        self.out.disk.put_changed(held.into_keys());
-        self.out.disk.put_changed(received.changed.iter().cloned());
-        self.registry_changed(&received.changed);
-        let own = key_of(&self.known.me());
-        self.out.record_fact(&self.known.desired, own, None);
-        introducing::introduce(&self.known.desired, &self.known.config, &mut self.out);
     }
 
     /// Sends the next request to the disk, if it is idle.

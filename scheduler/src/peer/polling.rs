@@ -90,7 +90,7 @@ impl Peer {
             self.members.linking.review(&mut self.known);
         }
         self.give_up_calls();
-        self.poll_return();
+
         self.waiting_writes.poll(&self.known, &mut self.out);
         self.out
             .poll_orders(&mut self.known, &mut self.members.tokens);

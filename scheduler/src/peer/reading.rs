@@ -242,11 +242,10 @@ impl Peer {
         )
     }
 
-    /// Whether [`Self::view`] shows the cluster's state. It does not right after a start, or while this node fetches
-    /// the registry after an eviction.
+    /// Whether [`Self::view`] shows the cluster's state. It does not right after a start.
     #[must_use]
     pub fn knows_cluster(&self) -> bool {
-        self.known.life.knows_cluster && !self.known.desired.is_returning()
+        self.known.life.knows_cluster
     }
 
     /// The nodes that vote on the leases of singletons. `None`: this node knows none.

@@ -56,6 +56,23 @@ impl Imposed {
 }
 
 impl Registry {
+    /// Drops all entries except evictions and those that decide which nodes are trusted. The caller fetches the dropped
+    /// entries from another member again. Returns the dropped keys.
+    pub fn forget_all_but_trust(&mut self) -> BTreeSet<Key> {
+        let is_trust = |key: &Key| key.says_whom_to_trust() || key.kind == kind::EVICTION;
+        let dropped: BTreeSet<Key> = self
+            .entries
+            .keys()
+            .filter(|key| !is_trust(key))
+            .cloned()
+            .collect();
+        for key in &dropped {
+            self.entries.remove(key);
+            self.refresh(key);
+        }
+        dropped
+    }
+
     /// Drops these tombstones, named by their authors and hashes, and refuses them from now on. The set replaces
     /// that of the last call. Returns the entries that changed.
     pub fn purge(&mut self, tombstones: BTreeSet<(NodeId, u128)>) -> BTreeSet<Key> {

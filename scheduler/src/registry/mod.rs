@@ -300,23 +300,6 @@ impl Registry {
         true
     }
 
-    /// Drops all entries except evictions and those that decide which nodes are trusted. The caller fetches the dropped
-    /// entries from another member again. Returns the dropped keys.
-    pub fn forget_all_but_trust(&mut self) -> BTreeSet<Key> {
-        let is_trust = |key: &Key| key.says_whom_to_trust() || key.kind == kind::EVICTION;
-        let dropped: BTreeSet<Key> = self
-            .entries
-            .keys()
-            .filter(|key| !is_trust(key))
-            .cloned()
-            .collect();
-        for key in &dropped {
-            self.entries.remove(key);
-            self.refresh(key);
-        }
-        dropped
-    }
-
     /// Updates the digests of an entry, and drops the entry if it is empty.
     fn refresh(&mut self, key: &Key) {
         if key.kind == kind::PURGE && key.namespace == "system" {

@@ -29,7 +29,7 @@ pub(crate) struct Remedy {
 }
 
 impl Registry {
-    /// `may_endorse`: whether this node is a manager, and can write now.
+    /// `may_endorse`: whether this node is a manager.
     pub(crate) fn remedy(&self, refused: &[WriteId], by: Refuser, may_endorse: bool) -> Remedy {
         let (me, mut remedy) = (self.author.node, Remedy::default());
         for signed in refused.iter().filter_map(|id| self.held(id)) {

@@ -230,7 +230,7 @@ fn an_update_that_only_an_evicted_node_knows_replaces_the_older_version_of_the_o
     assert!(is_updated, "{:?}", world.running_tasks("web"));
 }
 
-/// While the third machine is cut off, it writes what no returning node forgets: an eviction, or an entry about trust.
+/// While the third machine is cut off, it writes an eviction, or an entry about trust.
 #[test]
 fn an_evicted_node_returns_although_it_has_evicted_or_demoted_another_one() {
     for demotes in [false, true] {
@@ -254,5 +254,22 @@ fn an_evicted_node_returns_although_it_has_evicted_or_demoted_another_one() {
         assert_eq!(roster_size(&world, 0), 3 + usize::from(demotes));
         assert!(!world.accepts_orders(3));
         create(&mut world, 2, "web");
+    }
+}
+
+#[test]
+fn a_demoted_node_gives_up_its_eviction_of_the_only_manager() {
+    for seed in 0..4 {
+        let mut world = cluster(2, seed);
+        world.links.partition(&[0], &[1]);
+        crate::demoting::demote(&mut world, 0, 1).unwrap();
+        world.run_for(FORGET_AFTER + SECOND * 300);
+        assert_eq!([0, 1].map(|index| roster_size(&world, index)), [1; 2]);
+        world.links.mend();
+        assert!(
+            world.run_until(SECOND * 300, World::registries_agree),
+            "seed {seed}"
+        );
+        assert_eq!([0, 1].map(|index| roster_size(&world, index)), [2; 2]);
     }
 }

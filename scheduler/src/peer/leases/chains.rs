@@ -92,7 +92,7 @@ impl Chains {
     fn follow_zone(&mut self, known: &mut Knowledge, out: &mut Outbox) {
         let (now, catalog) = (known.clock.now, &known.desired.catalog);
         // Without its registry, a node does not know its zone.
-        let knows_zone = known.life.is_settled && !known.desired.is_returning();
+        let knows_zone = known.life.is_settled;
         if self
             .zone
             .take_if(|chain| {

@@ -129,7 +129,7 @@ impl Leases {
         if self.is_over {
             return;
         }
-        if known.desired.was_removed || known.desired.is_returning() {
+        if known.desired.was_removed {
             known.leased.held.clear();
             return;
         }

@@ -1,7 +1,8 @@
 //! Evicts members that have been silent for a very long time.
 //!
 //! A tombstone is purged when all nodes on the roster have held it. A member that never comes back would block
-//! that for ever, so an entry in the registry evicts it from the roster. `returning.rs` lets it return.
+//! that for ever, so an entry in the registry evicts it from the roster. It stays a member, and removes that entry as soon as it
+//! hears of it. Its old state brings nothing back, because the purges say what was removed meanwhile.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -110,28 +111,16 @@ impl Evicting {
     }
 }
 
-pub(crate) fn key_of(node: &NodeId) -> Key {
-    Key::system(kind::EVICTION, node.to_string())
+/// Puts this node back on the roster. Even a worker may write that.
+pub(crate) fn end_own_eviction(desired: &Desired, out: &mut Outbox) {
+    if desired.is_evicted() {
+        tracing::warn!("this node was evicted because it was away for too long: returning");
+        out.record_fact(desired, key_of(&desired.me()), None);
+    }
 }
 
-/// Whether an entry holds an order of a user, or data that must not be lost with a node.
-pub(super) fn is_order(key: &Key) -> bool {
-    matches!(
-        key.kind.as_str(),
-        kind::SERVICE
-            | kind::NODE
-            | kind::NETWORK
-            | kind::TOKEN
-            | kind::VOLUME_HOME
-            | kind::ZONE_DATA
-            | kind::SECRET
-            | kind::CONFIG
-            | kind::CONTENTS
-            | kind::SEALED
-            | kind::JOB
-            | kind::CLUSTER
-            | kind::QUOTA
-    )
+fn key_of(node: &NodeId) -> Key {
+    Key::system(kind::EVICTION, node.to_string())
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! `swim.rs` passes packets to the membership protocol, and tells the driver which nodes came up or went down. Machines
 //! join with a token (`tokens.rs`, `joining.rs`). A member that others refuse shows its admission, or learns of its
 //! removal (`vouching.rs`). A node that stops says so first (`stopping.rs`). After a long silence, a node is evicted
-//! (`evicting.rs`), but it may return (`returning.rs`).
+//! until it returns (`evicting.rs`).
 //!
 //! Nothing here decides where tasks run.
 
@@ -13,7 +13,6 @@ pub(super) mod evicting;
 pub(super) mod introducing;
 mod joining;
 pub(super) mod relaying;
-pub(super) mod returning;
 pub(super) mod stopping;
 pub(super) mod swim;
 pub(super) mod tokens;

@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 
 use shoal_membership::NodeId;
 
-use super::evicting::is_order;
 use crate::{
     gossip::{Appeal, Dot, digest_of, seal_message},
     marks::mark,
@@ -90,11 +89,27 @@ impl Vouching {
 /// The orders of users that this node holds.
 fn user_orders(desired: &Desired) -> Vec<std::sync::Arc<Signed>> {
     let entries = desired.registry.entries().filter(|(key, _)| is_order(key));
-    let winners = entries.filter_map(|(_, entry)| entry.winner());
-    let aside = desired
-        .set_aside()
-        .filter(|signed| is_order(&signed.write.key));
-    winners.chain(aside.cloned()).collect()
+    entries.filter_map(|(_, entry)| entry.winner()).collect()
+}
+
+/// Whether an entry holds an order of a user, or data that must not be lost with a node.
+fn is_order(key: &Key) -> bool {
+    matches!(
+        key.kind.as_str(),
+        kind::SERVICE
+            | kind::NODE
+            | kind::NETWORK
+            | kind::TOKEN
+            | kind::VOLUME_HOME
+            | kind::ZONE_DATA
+            | kind::SECRET
+            | kind::CONFIG
+            | kind::CONTENTS
+            | kind::SEALED
+            | kind::JOB
+            | kind::CLUSTER
+            | kind::QUOTA
+    )
 }
 
 fn admissions_of(desired: &Desired, node: NodeId) -> Vec<std::sync::Arc<Signed>> {

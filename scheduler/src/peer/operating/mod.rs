@@ -89,7 +89,7 @@ impl Operating {
         self.looks_at = None;
         if !known.life.is_settled
             || known.life.stopping.is_some()
-            || !known.desired.may_endorse()
+            || known.desired.is_demoted()
             || known.desired.was_removed
         {
             return due;

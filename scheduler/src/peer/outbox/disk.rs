@@ -212,13 +212,13 @@ impl Outbox {
     fn batch(&self, desired: &Desired, changed: &BTreeSet<Key>, own: Option<&OwnWrites>) -> Batch {
         let mut entries: BTreeMap<Key, Vec<Arc<Signed>>> = BTreeMap::new();
         for key in changed {
-            entries.insert(key.clone(), desired.kept(key));
+            entries.insert(key.clone(), desired.registry.kept(key));
         }
         for signed in own.into_iter().flat_map(|own| &own.writes) {
             let key = &signed.write.key;
             let mut entry = desired.registry.entry(key).cloned().unwrap_or_default();
             entry.apply(signed.clone());
-            let aside = desired.registry.aside().chain(desired.set_aside());
+            let aside = desired.registry.aside();
             let aside = aside.filter(|one| one.write.key == *key);
             let kept = entry.siblings().into_iter().chain(aside.cloned());
             entries.insert(key.clone(), kept.collect());
@@ -242,7 +242,7 @@ impl Outbox {
         desired.registry.start_generation(generation);
         desired.has_generation = true;
         let all = desired.registry.entries().map(|(key, _)| key.clone());
-        let aside = desired.registry.aside().chain(desired.set_aside());
+        let aside = desired.registry.aside();
         let aside = aside.map(|signed| signed.write.key.clone());
         self.disk.changed.extend(all.chain(aside));
         self.disk.meta_changed = true;

@@ -193,9 +193,9 @@ impl Outbox {
     /// Adds a request to the queue, or refuses it at once: if the queue is full, or if it is an order or a request to
     /// join and this node accepts none now.
     pub(crate) fn request_write(&mut self, desired: &Desired, request: WriteRequest) {
-        // After this node's removal, and while it fetches the cluster's state after an eviction, orders would be lost.
+        // After this node's removal, orders would be lost.
         let is_order = !matches!(request, WriteRequest::Machine { .. });
-        let is_refused = is_order && (desired.is_returning() || desired.was_removed);
+        let is_refused = is_order && desired.was_removed;
         let limit = if is_order { ORDERS_MAX } else { QUEUE_MAX };
         if self.orders.queue.len() < limit && !is_refused {
             self.orders.queue.push_back(request);

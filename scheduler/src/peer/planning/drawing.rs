@@ -101,7 +101,7 @@ fn never_moves(known: &Knowledge, task: &LocalTask) -> bool {
 pub(crate) fn open_runtimes(known: &Knowledge) -> usize {
     let own = known.desired.catalog.roster().get(&known.me());
     let is_active = own.is_some_and(|node| node.spec.availability == Availability::Active);
-    match is_active && known.life.is_settled && !known.desired.is_returning() {
+    match is_active && known.life.is_settled {
         true => known.config.facts.runtimes.len() + 1,
         false => 0,
     }

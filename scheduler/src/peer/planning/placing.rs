@@ -86,7 +86,7 @@ pub(crate) fn poll_placing(known: &mut Knowledge, out: &mut Outbox) {
 fn publish_confirmations(known: &mut Knowledge, out: &mut Outbox) {
     let me = known.me();
     // Without a plan, this node doesn't know which slots to confirm.
-    if !known.placing.has_plan || !known.life.is_settled || known.desired.is_returning() {
+    if !known.placing.has_plan || !known.life.is_settled || known.desired.is_evicted() {
         return;
     }
     let all = Vec::from_iter(known.confirmations());

@@ -64,7 +64,7 @@ impl Endorsing {
             &known.desired.registry,
             &refused[..refused.len().min(ENDORSED_MAX)],
         );
-        let remedy = registry.remedy(refused, refuser(known, by), known.desired.may_endorse());
+        let remedy = registry.remedy(refused, refuser(known, by), !known.desired.is_demoted());
         let is_open = !remedy.endorse.is_empty() || !remedy.give_up.is_empty();
         let now = known.clock.now.monotonic;
         let share = out.rng.random_range(0..1_000_u32);
@@ -84,10 +84,7 @@ impl Endorsing {
         is_open
     }
 
-    /// Drops writes that other members have refused for a long time, and that this node can't endorse.
-    /// A node that returns after an eviction may endorse them later, so it only sets them aside. But it drops
-    /// evictions: if it restored its own eviction after the return, the return would start again. Returns the changed
-    /// entries.
+    /// Drops writes that other members have refused for a long time, and that this node can't endorse. Returns the changed entries.
     pub(crate) fn drop_refused(
         &mut self,
         known: &mut Knowledge,
@@ -96,7 +93,7 @@ impl Endorsing {
     ) -> BTreeSet<Key> {
         let registry = &known.desired.registry;
         self.refused.retain(|id, _| registry.held(id).is_some());
-        let remedy = registry.remedy(refused, refuser(known, by), known.desired.may_endorse());
+        let remedy = registry.remedy(refused, refuser(known, by), !known.desired.is_demoted());
         let (now, wait) = (
             known.clock.now.monotonic,
             known.config.timing.sync_delay * DROP_IN_SYNC_DELAYS,
@@ -104,15 +101,7 @@ impl Endorsing {
         let mut dropped = Vec::new();
         for signed in those_due(&mut self.refused, remedy.give_up, now, wait) {
             dropped.push(signed.id());
-            let key = signed.write.key.clone();
-            match &mut known.desired.returning {
-                Some(held) if key.kind != kind::EVICTION => {
-                    held.entry(key).or_default().push(signed);
-                }
-                _ => {
-                    tracing::warn!(%key, "dropping a change that the other nodes refuse: its author was demoted or removed before they heard of it");
-                }
-            }
+            tracing::warn!(key = %signed.write.key, "dropping a change that the other nodes refuse: its author was demoted or removed before they heard of it");
         }
         known.desired.registry.let_go(&dropped)
     }
@@ -157,7 +146,9 @@ fn those_due(
 }
 
 fn refuser(known: &Knowledge, by: &NodeId) -> Refuser {
-    if known.desired.promoted().any(|node| node == *by) {
+    // An evicted manager counts. It may be refusing that very eviction.
+    let desired = &known.desired;
+    if desired.catalog.member(by).is_some() && !desired.registry.trust().is_demoted(by) {
         Refuser::Manager
     } else if hears_managers_only_through_others(known) {
         Refuser::Relay
@@ -227,42 +218,4 @@ pub(crate) fn endorsements_of<'a>(
     endorsements
         .map(|(key, payload)| (key, Some(payload)))
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use shoal_membership::SecretKey;
-
-    use super::*;
-    use crate::peer::samples::{at, knowledge};
-
-    #[test]
-    fn a_returning_node_sets_aside_what_others_refuse_and_drops_only_evictions() {
-        let (mut known, _) = knowledge(1, &[1, 2, 3], at(0, 0));
-        known.desired.returning = Some(BTreeMap::new());
-        let [by, evicted] = [2, 3].map(|number| SecretKey::from_seed(&[number; 32]).node_id());
-        let keys = [
-            Key::of(kind::SERVICE, "web"),
-            Key::system(kind::EVICTION, evicted.to_string()),
-        ];
-        let refused = keys.map(|key| {
-            let signed = known
-                .desired
-                .registry
-                .prepare(key, Some(b"{}".to_vec()), Duration::ZERO);
-            known.desired.registry.apply(signed.clone());
-            signed.id()
-        });
-        let mut endorsing = Endorsing::default();
-        let dropped = endorsing.drop_refused(&mut known, &by, &refused);
-        assert!(dropped.is_empty(), "another member may still endorse them");
-        known.clock.now = at(3_600, 0);
-        let dropped = endorsing.drop_refused(&mut known, &by, &refused);
-        assert_eq!(dropped.len(), 2);
-        let aside = known
-            .desired
-            .set_aside()
-            .map(|signed| &signed.write.key.kind);
-        assert_eq!(aside.collect::<Vec<_>>(), [kind::SERVICE]);
-    }
 }

@@ -80,7 +80,7 @@ impl Purging {
         });
         let ripe = BTreeSet::from_iter(ripe.take(PURGED_MAX).map(|(hash, _)| *hash));
         let is_due =
-            known.desired.may_endorse() && (!ripe.is_empty() || registry.has_purge_to_renew());
+            !known.desired.is_demoted() && (!ripe.is_empty() || registry.has_purge_to_renew());
         self.due = is_due.then_some(ripe);
     }
 }

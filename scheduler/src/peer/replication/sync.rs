@@ -230,7 +230,7 @@ impl Sync {
         node: NodeId,
     ) {
         let is_free = self.under_way.len() < SYNCS_MAX;
-        if !known.life.has_synced && is_free && known.desired.catalog.roster().contains_key(&node) {
+        if !known.life.has_synced && is_free && known.desired.catalog.member(&node).is_some() {
             self.begin_sync(known, out, calls, node);
         }
     }

@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// Whether this node may start and stop tasks. Until it has settled, it may not. It also leaves its tasks as they
-/// are while only its agent stops, and while it returns after an eviction.
+/// are while only its agent stops, and until it has ended its eviction.
 pub(super) fn may_decide(known: &Knowledge) -> bool {
     let is_pausing = known.life.stopping.is_some() && !known.life.is_leaving();
-    if is_pausing || known.desired.is_returning() {
+    if is_pausing || known.desired.is_evicted() {
         return false;
     }
     known.placing.has_plan && known.life.is_settled

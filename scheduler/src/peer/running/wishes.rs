@@ -135,7 +135,7 @@ fn remove_other_orders(desired: &Desired, out: &mut Outbox, wishes: &[Wish]) {
                 let zone = desired.catalog.zone_of(&from);
                 let home = slot_of_name(&key.name)
                     .filter(|_| {
-                        desired.may_endorse()
+                        !desired.is_demoted()
                             && desired.registry.trust().is_demoted(&from)
                             && desired.follows(zone)
                     })

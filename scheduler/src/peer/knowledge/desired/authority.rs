@@ -19,13 +19,11 @@ use crate::{
 };
 
 impl Desired {
-    /// Whether the other nodes would accept this write from this node. After its eviction, they accept none until it
-    /// has fetched the cluster's state.
+    /// Whether the other nodes would accept this write from this node.
     pub(crate) fn may_write(&self, key: &Key, payload: Option<&[u8]>) -> bool {
-        let is_allowed = !self.is_demoted()
+        !self.is_demoted()
             || super::zones::is_of_zone(key)
-            || subject(self.me(), key, payload) == Subject::Author;
-        is_allowed && !self.is_returning()
+            || subject(self.me(), key, payload) == Subject::Author
     }
 
     /// Whether the other nodes would accept this write as a finding of this node, without any order.
@@ -63,9 +61,9 @@ impl Desired {
         }
     }
 
-    /// Whether this node's endorsements count. They don't while it is demoted, or returns after an eviction.
-    pub(crate) fn may_endorse(&self) -> bool {
-        !self.is_demoted() && !self.is_returning()
+    /// Whether an entry has taken this node off the roster.
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.catalog.evicted().contains_key(&self.me())
     }
 
     /// Whether this node is demoted, so that its orders don't count.

@@ -1,8 +1,7 @@
 //! The desired state: what users want to run, and which nodes are members.
 //!
 //! The registry holds the signed entries, and the catalog holds the same entries decoded (`catalog.rs`, `service.rs`,
-//! `files.rs`). `authority.rs` says whose writes count, and `subnets.rs` which addresses networks have. While this node
-//! returns after an eviction, it sets some of its writes aside (`returning.rs`).
+//! `files.rs`). `authority.rs` says whose writes count, and `subnets.rs` which addresses networks have.
 //!
 //! Nothing here knows which nodes are alive, or where tasks run.
 
@@ -15,7 +14,7 @@ mod footprints;
 mod heard;
 mod homes;
 pub(in crate::peer) mod quotas;
-pub(in crate::peer) mod returning;
+
 pub(in crate::peer) mod runs;
 pub(in crate::peer) mod service;
 mod subnets;
@@ -35,7 +34,6 @@ use crate::{
     view::harmless,
 };
 use catalog::Catalog;
-use returning::SetAside;
 
 /// The desired state, as this node knows it.
 pub(crate) struct Desired {
@@ -46,8 +44,6 @@ pub(crate) struct Desired {
     pub(crate) heard: heard::Heard,
     /// Whether the generation for the writes of this run has been chosen. See `replication/restored.rs`.
     pub(crate) has_generation: bool,
-    /// Set while this node fetches the cluster's state again after its eviction: what it has set aside.
-    pub(crate) returning: Option<SetAside>,
     /// Whether this node was removed from the cluster.
     pub(crate) was_removed: bool,
     /// See `knowledge/branches.rs`.
@@ -65,7 +61,7 @@ impl Desired {
             catalog: Catalog::default(),
             heard: heard::Heard::default(),
             has_generation: false,
-            returning: None,
+
             was_removed: false,
             branches: BTreeSet::new(),
             entered_zone_at: None,

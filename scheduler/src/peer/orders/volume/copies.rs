@@ -169,7 +169,7 @@ pub(in crate::peer::orders) fn takeover(
 ) -> Vec<(Key, Option<Vec<u8>>)> {
     let homes = homes
         .iter()
-        .filter(|slot| desired.may_endorse() || is_zoned(slot.0));
+        .filter(|slot| !desired.is_demoted() || is_zoned(slot.0));
     let writes = homes.filter_map(|slot| {
         let home = desired.catalog.home(slot);
         let home = home.filter(|home| home.node == from.to_string())?;

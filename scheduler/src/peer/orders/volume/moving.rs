@@ -161,7 +161,7 @@ pub(in crate::peer::orders) fn handover(
     homes: &[SlotKey],
     to: NodeId,
 ) -> Vec<(Key, Option<Vec<u8>>)> {
-    if !desired.may_endorse() && !homes.iter().all(|slot| is_zoned(slot.0)) {
+    if desired.is_demoted() && !homes.iter().all(|slot| is_zoned(slot.0)) {
         return Vec::new();
     }
     let own = homes
@@ -180,7 +180,7 @@ pub(in crate::peer::orders) fn handover(
             json(&home),
         ));
         // A worker may not remove an order. A manager does that.
-        if desired.may_endorse() {
+        if !desired.is_demoted() {
             writes.extend(without_orders(desired, [slot]));
         }
     }

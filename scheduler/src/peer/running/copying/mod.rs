@@ -208,8 +208,7 @@ impl Copying {
             sickness.is_some() && !self.machine.is_booting,
             now.monotonic,
         );
-        let is_able = !known.desired.is_returning()
-            && !known.desired.was_removed
+        let is_able = !known.desired.was_removed
             && (!known.desired.is_demoted() || known.desired.catalog.uses_zones());
         let groups = match is_able {
             true => copies::copied_groups(&known.desired),
