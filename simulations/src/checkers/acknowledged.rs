@@ -110,10 +110,12 @@ impl Acknowledged {
         self.promises.retain(|promise| !promise.holders.is_empty());
     }
 
-    /// A machine was removed. If only this machine held a write, it must keep the write for its owner.
-    fn removed(&mut self, machine: usize) {
+    /// A machine was removed. If only this machine holds a write, it must keep the write for its owner.
+    fn removed(&mut self, world: &World, machine: usize) {
         for mut promise in std::mem::take(&mut self.promises) {
-            promise.holders.remove(&machine);
+            if promise.holders.remove(&machine) && promise.holders.is_empty() {
+                promise.holders = self.holders(world, &promise.key, promise.actor, promise.dot);
+            }
             self.expect(machine, promise);
         }
     }
@@ -124,6 +126,16 @@ impl Acknowledged {
             true => self.left.push((machine, promise)),
             false => self.promises.push(promise),
         }
+    }
+
+    /// The members that have a write on a sound disk.
+    fn holders(&self, world: &World, key: &Key, actor: Actor, dot: u64) -> BTreeSet<usize> {
+        let has_it = |at: &usize| {
+            let machine = &world.machines[*at];
+            let is_safe = !machine.disk.is_damaged && !self.removed.contains(&machine.id());
+            is_safe && machine.disk.holds(key, actor, dot)
+        };
+        (0..world.machines.len()).filter(has_it).collect()
     }
 
     fn promised(&mut self, world: &World, machine: usize, key: &Key) {
@@ -139,12 +151,7 @@ impl Acknowledged {
         if dot == 0 {
             return;
         }
-        let has_it = |at: &usize| {
-            let machine = &world.machines[*at];
-            let is_safe = !machine.disk.is_damaged && !self.removed.contains(&machine.id());
-            is_safe && machine.disk.holds(key, actor, dot)
-        };
-        let holders = (0..world.machines.len()).filter(has_it).collect();
+        let holders = self.holders(world, key, actor, dot);
         let promise = Promise {
             key: key.clone(),
             actor,
@@ -174,7 +181,7 @@ impl Checker for Acknowledged {
             }
             Happening::Removed { machine, node } => {
                 self.removed.insert(*node);
-                self.removed(*machine);
+                self.removed(world, *machine);
             }
             Happening::Quiet | Happening::Still => {}
         }
