@@ -246,7 +246,7 @@ pub(in crate::peer) fn slot_for_people(desired: &Desired, slot: &SlotKey) -> Str
 }
 
 /// The removed service whose volumes a new service continues with, and a warning that says so. It had the same name
-/// and a volume of the same name, and the node with the data is still a member.
+/// and a volume of the same name, and a member has the data or a copy.
 pub(super) fn data_left_for(
     desired: &Desired,
     placing: &Placing,
@@ -260,7 +260,10 @@ pub(super) fn data_left_for(
     let data = mounts.filter(|mount| mount.is_local_data());
     let wanted: BTreeSet<&String> = data.map(|mount| &mount.source).collect();
     let left = left_by(desired, &spec.name);
-    let left = left.filter(|(_, home)| is_reachable(desired, home, &wanted));
+    let left = left.filter(|(slot, home)| {
+        is_reachable(desired, home, &wanted)
+            || (is_wanted(home, &wanted) && !copies::copies_of(desired, slot).is_empty())
+    });
     let left: Vec<(&SlotKey, &VolumeHome)> = left.collect();
     let (newest, _) = left
         .iter()
@@ -284,12 +287,15 @@ pub(super) fn data_left_for(
     Some((id, warning))
 }
 
-/// Whether a service may continue with this home: it has one of these volumes, its node is still a member, and no
-/// user has released it.
+/// Whether a service may continue with this home, and its node is still a member.
 fn is_reachable(desired: &Desired, home: &VolumeHome, wanted: &BTreeSet<&String>) -> bool {
     let node = home.node.parse::<NodeId>();
-    let is_member = node.is_ok_and(|node| desired.catalog.member(&node).is_some());
-    is_member && !home.is_released && home.volumes().any(|name| wanted.contains(name))
+    node.is_ok_and(|node| desired.catalog.member(&node).is_some()) && is_wanted(home, wanted)
+}
+
+/// Whether a home has one of these volumes, and no user has released it.
+fn is_wanted(home: &VolumeHome, wanted: &BTreeSet<&String>) -> bool {
+    !home.is_released && home.volumes().any(|name| wanted.contains(name))
 }
 
 /// The homes that removed services with this name have left.

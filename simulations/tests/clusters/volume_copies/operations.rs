@@ -251,6 +251,23 @@ fn an_app_without_data_goes_back_to_its_former_image() {
 }
 
 #[test]
+fn up_goes_on_with_a_copy_if_the_home_was_removed_while_the_app_was_down() {
+    let mut world = deployed(3, 1);
+    let writer = world.running_tasks(DATA)[0].1;
+    carry_out(&mut world, 1, |peer| SHOP.down(peer));
+    world.cut_power(0);
+    let node = world.machines[0].id();
+    carry_out(&mut world, 1, |_| {
+        Order::RemoveNode { node, force: true }.into()
+    });
+    world.wipe(0);
+    world.join(0, 1);
+    pass(&mut world, SECOND * 60);
+    carry_out(&mut world, 1, |peer| SHOP.up(peer, 1, None));
+    assert!(has_write_of(&world, writer));
+}
+
+#[test]
 fn a_second_order_is_refused_until_the_first_is_cancelled() {
     let mut world = deployed(3, 1);
     world.runtime.copy = SECOND * 600..=SECOND * 600;
