@@ -373,7 +373,6 @@ impl Peer {
             !wanted.is_cut && keys.len() >= wanted.writes && records.len() >= wanted.records
         });
         let is_complete = wanted.as_ref().is_some_and(|wanted| wanted.is_settled);
-
         self.take_writes_after_refusals(&peer, &refused, writes);
         self.take_records(records);
         self.known.life.has_traded |= wanted.is_some();

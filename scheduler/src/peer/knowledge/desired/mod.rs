@@ -14,7 +14,6 @@ mod footprints;
 mod heard;
 mod homes;
 pub(in crate::peer) mod quotas;
-
 pub(in crate::peer) mod runs;
 pub(in crate::peer) mod service;
 mod subnets;
@@ -61,7 +60,6 @@ impl Desired {
             catalog: Catalog::default(),
             heard: heard::Heard::default(),
             has_generation: false,
-
             was_removed: false,
             branches: BTreeSet::new(),
             entered_zone_at: None,
