@@ -269,3 +269,29 @@ fn data_moves_between_workers_whatever_their_clocks_say() {
         home = now[0];
     }
 }
+
+#[test]
+fn the_wait_for_a_home_in_another_zone_begins_when_it_goes_out_of_sight() {
+    let (mut world, mut spec) = (fleet(1, 0), with_copies());
+    spec["Labels"] = json!({});
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"]["Labels"] =
+        json!({"shoal.copies": "3", "shoal.every": "10s", "shoal.restore_after": "2m"});
+    for shunned in [&[0, 2, 3][..], &[2, 3]] {
+        let ids = shunned.iter().map(|one| world.machines[*one].id());
+        spec["TaskTemplate"]["Placement"]["Constraints"] =
+            ids.map(|id| format!("node.id!={id}")).collect();
+        deploy(&mut world, &spec).unwrap();
+        world.run_for(MINUTE * 5);
+    }
+    let places =
+        |world: &World| Vec::from_iter(world.running_tasks("till").iter().map(|one| one.0));
+    assert_eq!(places(&world), [1]);
+    cut(&mut world, 1);
+    world.cut_power(1);
+    world.run_for(MINUTE);
+    world.links.mend();
+    world.run_for(SECOND * 55);
+    assert_eq!(places(&world), [0; 0]);
+    world.run_for(MINUTE * 6);
+    assert_eq!(places(&world), [0]);
+}

@@ -187,6 +187,9 @@ impl Presence {
     pub(crate) fn lose_sight(&mut self, node: NodeId, now: Duration) {
         self.revision += 1;
         let known = self.nodes.get_or_default(node);
+        if known.is_alive {
+            known.changed_at = Some(now);
+        }
         (known.is_alive, known.unreachable_since, known.unknown_until) =
             (false, Some(now), Duration::MAX);
     }
