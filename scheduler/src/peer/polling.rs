@@ -90,7 +90,6 @@ impl Peer {
             self.members.linking.review(&mut self.known);
         }
         self.give_up_calls();
-
         self.waiting_writes.poll(&self.known, &mut self.out);
         self.out
             .poll_orders(&mut self.known, &mut self.members.tokens);

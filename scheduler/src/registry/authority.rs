@@ -36,7 +36,7 @@ pub enum Subject {
 /// | `volume-home` | the node that it names as home, unless demoted. If the key ends with that node's id: any member that is not demoted. Any such member may remove it | a slot's home, until the node that runs the slot claims it back |
 /// | `volume-copy` | any member that is not demoted, since the home writes it for the keeper | data of its choice after a restore |
 /// | `zone-data` | the node in its name. A demoted node's entries count only in its own zone | the homes and copies of that zone |
-/// | `eviction` | any member that is not demoted, since the evicted node is away. That node may remove it, too | the node is off the roster until it has fetched the state again |
+/// | `eviction` | any member that is not demoted, since the evicted node is away. That node may remove it, too | the node is off the roster until it is back |
 /// | `update` | any member that is not demoted, since all see the same tasks | it pauses, ends or rolls back an update |
 /// | `app` | any member that is not demoted, since any of them may finish an operation | in a locked cluster, it delays or drops an app's changes, and changes its history and the options of its next `up` |
 /// | `sealed` | any member that is not demoted, since no node can tell who can open the secret | nodes lose a secret's key, as if the secret were removed |

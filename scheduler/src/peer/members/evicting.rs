@@ -114,7 +114,9 @@ impl Evicting {
 /// Puts this node back on the roster. Even a worker may write that.
 pub(crate) fn end_own_eviction(desired: &Desired, out: &mut Outbox) {
     if desired.is_evicted() {
-        tracing::warn!("this node was evicted because it was away for too long: returning");
+        tracing::warn!(
+            "this node was evicted because it was away for too long: it is returning to the cluster"
+        );
         out.record_fact(desired, key_of(&desired.me()), None);
     }
 }
