@@ -89,3 +89,17 @@ fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
     });
     assert_eq!(explored.report.violation, None);
 }
+
+#[test]
+fn a_former_home_reports_its_newer_data_although_the_new_home_is_a_worker() {
+    let (mut world, newer) = with_uncopied_write(1);
+    world.cut_power(0);
+    let new = restored(&mut world, SECOND * 60);
+    let manager = 3 - new;
+    crate::demoting::demote(&mut world, manager, new).expect("a manager is left");
+    world.boot(0);
+    pass(&mut world, SECOND * 60);
+    assert_warns(&mut world, manager, "What n1 had may be newer");
+    let mut snapshots = world.machines[0].snapshots.values();
+    assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
+}

@@ -104,18 +104,24 @@ fn joined(desired: &Desired, slot: &SlotKey) -> Vec<SlotKey> {
     homes.map(|(other, _)| other).collect()
 }
 
+/// The home of a slot's data, and its node.
+fn home_of<'a>(desired: &'a Desired, slot: &SlotKey) -> Result<(&'a VolumeHome, NodeId), String> {
+    let home = desired.catalog.home(slot);
+    let home = home.filter(|home| !desired.catalog.is_left(slot, home));
+    home.and_then(|home| Some((home, home.node.parse().ok()?)))
+        .ok_or_else(|| {
+            let name = slot_for_people(desired, slot);
+            format!("{name} has no data in a local volume")
+        })
+}
+
 impl Group {
-    /// The group of a slot.
+    /// The group of a slot, if its home may hand data over.
     ///
     /// # Errors
     /// Why the slot's data can't move, for users.
     pub(in crate::peer) fn of(desired: &Desired, slot: &SlotKey) -> Result<Self, String> {
-        let home = desired.catalog.home(slot);
-        let home = home.filter(|home| !desired.catalog.is_left(slot, home));
-        let Some((home, from)) = home.and_then(|home| Some((home, home.node.parse().ok()?))) else {
-            let name = slot_for_people(desired, slot);
-            return Err(format!("{name} has no data in a local volume"));
-        };
+        let (_, from) = home_of(desired, slot)?;
         // A replica takes over without the help of the home.
         let is_mirrored = || {
             desired
@@ -134,6 +140,12 @@ impl Group {
                  node promote {node}"
             ));
         }
+        Self::on_any_node(desired, slot)
+    }
+
+    /// The same, also if the home is a worker.
+    pub(in crate::peer) fn on_any_node(desired: &Desired, slot: &SlotKey) -> Result<Self, String> {
+        let (home, from) = home_of(desired, slot)?;
         let mut group = Self {
             from,
             slots: BTreeSet::new(),

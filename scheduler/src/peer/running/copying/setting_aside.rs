@@ -96,7 +96,7 @@ impl SettingAside {
             if let Step::Due(at) = step
                 && jobs.is_due(at, now)
                 && !is_restored_here(&slot)
-                && let Ok(group) = Group::of(desired, &slot)
+                && let Ok(group) = Group::on_any_node(desired, &slot)
                 && !known
                     .tasks
                     .own
