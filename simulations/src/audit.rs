@@ -67,8 +67,8 @@ exemptions! {
     /// The machine with the newest data was out of reach for as long as its owner allows. Its heir has the newest copy within reach.
     HomeAway = "home-away",
     /// The machine with the data was lost just after a user had restored a snapshot on it. No copy from before that is restored by itself.
-CopyBeforeRestore = "copy-before-restore",
-/// A node that a person has removed goes on writing to its own data.
+    CopyBeforeRestore = "copy-before-restore",
+    /// A node that a person has removed goes on writing to its own data.
     WriterRemoved = "writer-removed",
     /// A node was wiped before it could tell the former home that it had restored a copy.
     RestorerWiped = "restorer-wiped",
@@ -111,9 +111,12 @@ pub(crate) struct Drill {
 #[derive(Clone, Debug)]
 pub(crate) struct TakenCopy {
     pub(crate) volume: String,
+    /// Those from before the copy began. All copies of one round begin together.
     pub(crate) writes: Vec<shoal_scheduler::task::TaskId>,
     pub(crate) maker: usize,
     pub(crate) keeper: usize,
+    /// A keeper that is reset or removed loses its copies with this name.
+    pub(crate) keeper_node: shoal_membership::NodeId,
     pub(crate) at: std::time::Duration,
 }
 

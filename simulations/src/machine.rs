@@ -49,8 +49,8 @@ pub struct Machine {
     pub snapshots: BTreeMap<String, BTreeMap<String, Contents>>,
     /// The last snapshot with data that a restore has replaced.
     pub(crate) set_aside: Option<String>,
-    /// The work with snapshots that the agent does now.
-    pub(crate) snapshot_jobs: BTreeSet<Ticket>,
+    /// The work with snapshots that the agent does now, each with the data from when it began.
+    pub(crate) snapshot_jobs: BTreeMap<Ticket, BTreeMap<String, Contents>>,
     /// The jobs for operations that are under way, each with the life of the agent that has begun it.
     pub(crate) app_jobs: Vec<(u64, Ticket)>,
     /// The helpers of mirrored images, and the run of the agent that looks after them.
@@ -157,7 +157,7 @@ impl Machine {
             copying: None,
             snapshots: BTreeMap::new(),
             set_aside: None,
-            snapshot_jobs: BTreeSet::new(),
+            snapshot_jobs: BTreeMap::new(),
             app_jobs: Vec::new(),
             helpers: BTreeMap::new(),
             supervised_in: 0,

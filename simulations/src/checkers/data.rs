@@ -9,7 +9,11 @@ use std::{
 };
 
 use shoal_membership::NodeId;
-use shoal_scheduler::task::TaskId;
+use shoal_scheduler::{
+    peer::Peer,
+    registry::{Key, kind},
+    task::TaskId,
+};
 
 use super::{
     Checker, Happening,
@@ -26,6 +30,9 @@ const MEASURED_WITHIN: Duration = Duration::from_secs(2);
 /// One of two writers stops within this time after their nodes have met.
 const STOPPED_WITHIN: Duration = Duration::from_secs(20);
 
+/// A volume's name, and its zone if each zone has one.
+type VolumeKey = (String, Option<String>);
+
 /// What a machine has written to a volume.
 #[derive(Debug)]
 struct Version {
@@ -38,6 +45,8 @@ struct Version {
     began_at: Duration,
     /// Whether this machine has created the volume.
     is_first: bool,
+    /// Whether another machine has known the service while its task wrote.
+    is_announced: bool,
     /// The node that has restored an older copy in its place.
     restorer: Option<NodeId>,
 }
@@ -47,19 +56,24 @@ impl Version {
         let machine = &world.machines[self.machine];
         machine.id() != self.node || machine.is_condemned || world.is_hacked(self.machine)
     }
+
+    /// Whether a worker has created the data for a service of its own order, which the others have refused.
+    fn is_void(&self, judge: &Machine) -> bool {
+        let is_worker = |peer: &Peer| peer.registry().trust().is_demoted(&self.node);
+        self.is_first && !self.is_announced && judge.peer.iter().any(is_worker)
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Data {
-    /// By the volume's name, and its zone if each zone has one.
-    latest: BTreeMap<(String, Option<String>), Version>,
+    latest: BTreeMap<VolumeKey, Version>,
     /// The versions that a restore has replaced, each with its volume.
     replaced: Vec<(String, Version)>,
     absences: Absences,
     /// When each machine has got the restored volume to which it has not written yet.
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When two machines last wrote to a volume out of each other's reach.
-    unseen_at: BTreeMap<(String, Option<String>), Duration>,
+    unseen_at: BTreeMap<VolumeKey, Duration>,
     /// When each machine last lost entries.
     forgot_at: BTreeMap<usize, Duration>,
     /// The volumes whose replica on a machine was replaced by an old image of its disk, since it last wrote to them.
@@ -211,6 +225,7 @@ impl Data {
                     writes: left.writes.clone(),
                     since: world.now(),
                     is_first: false,
+                    is_announced: true,
                     began_at: last.began_at,
                     restorer: None,
                 };
@@ -269,6 +284,7 @@ impl Data {
         let mut better = self.absences.known_copies(volume).filter(|copy| {
             last.writes.starts_with(&copy.writes)
                 && !writes.starts_with(&copy.writes)
+                && world.machines[copy.keeper].id() == copy.keeper_node
                 && is_steady(copy.keeper, copy.at)
                 && is_steady(machine, copy.at)
         });
@@ -283,85 +299,58 @@ impl Data {
         .then_some(newest.keeper)
     }
 
-    fn wrote(
+    /// Records what a machine has written. `None`: nothing has changed. Otherwise the version before, if there is one.
+    fn note_writes(
         &mut self,
         world: &World,
         machine: usize,
-        volume: &str,
+        key: &VolumeKey,
         task: &SimTask,
-    ) -> Result<(), String> {
+    ) -> Option<Option<Version>> {
         let own = &world.machines[machine];
-        let (key, writes) = (
-            (volume.to_owned(), own.area(&task.spec).map(str::to_owned)),
-            &own.contents[volume].writes,
-        );
-        let own_last = self.latest.get(&key).filter(|last| last.machine == machine);
-        if own_last.is_some_and(|last| last.writes == *writes) {
-            return Ok(());
-        }
-        let since = own_last.map_or(world.now(), |last| last.since);
-        let is_first = own_last
-            .map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
-                last.is_first
-            });
-        let began_at = self
-            .latest
-            .get(&key)
+        let writes = &own.contents[&key.0].writes;
+        let is_announced = || {
+            let others = world.machines.iter().filter(|one| one.id() != own.id());
+            let service = Key::of(kind::SERVICE, &task.spec.name);
+            let mut peers = others.flat_map(|one| &one.peer);
+            peers.any(|peer| peer.registry().entry(&service).is_some())
+        };
+        let last = self.latest.get_mut(key);
+        let began_at = (last.as_ref())
             .filter(|last| writes.starts_with(&last.writes))
             .map_or(world.now(), |last| last.began_at);
-        let is_erased = self
-            .latest
-            .get(&key)
-            .is_some_and(|last| self.erased.contains(&(last.machine, volume.to_owned())));
-        self.erased.remove(&(machine, volume.to_owned()));
-        let restored_at = self.restored_at.remove(&(machine, volume.to_owned()));
-        let Some(mut last) = self.latest.insert(
-            key.clone(),
-            Version {
-                machine,
-                node: own.id(),
-                writes: writes.clone(),
-                began_at,
-                since,
-                is_first,
-                restorer: None,
-            },
-        ) else {
-            return Ok(());
+        let mut own_last = last.filter(|last| last.machine == machine);
+        if let Some(last) = &mut own_last {
+            last.is_announced = last.is_announced || is_announced();
+            if last.writes == *writes {
+                return None;
+            }
+        }
+        let own_last = own_last.as_deref();
+        let version = Version {
+            machine,
+            node: own.id(),
+            writes: writes.clone(),
+            began_at,
+            since: own_last.map_or(world.now(), |last| last.since),
+            is_first: own_last.map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
+                last.is_first
+            }),
+            is_announced: own_last.map_or_else(is_announced, |last| last.is_announced),
+            restorer: None,
         };
-        let other = &world.machines[last.machine];
-        if let Some(later) = other
-            .contents
-            .get(volume)
-            .filter(|data| data.writes.starts_with(&last.writes))
-        {
-            last.writes.clone_from(&later.writes);
-        }
-        let is_second = last.machine != machine && writers(other).any(|(name, _)| name == volume);
-        if !is_second && writes.starts_with(&last.writes) {
-            return Ok(());
-        }
-        let audit = &world.audit;
-        // A user has asked for this data. What it replaces must be kept all the same.
-        if !is_second
-            && audit.chosen.iter().any(|(name, chosen, at)| {
-                name == volume && writes.starts_with(chosen) && *at >= last.began_at
-            })
-        {
-            self.replaced.push((volume.to_owned(), last));
-            return Ok(());
-        }
-        let got_at = restored_at.unwrap_or(world.now());
-        let excuse = self.excuse_for_loss(world, (machine, task), (&last, is_second), got_at);
-        if matches!(excuse, Some(Exemption::HomeGone | Exemption::HomeAway))
-            && let Some(keeper) = self.keeper_of_more(world, (machine, volume), &last, got_at)
-        {
-            return Err(format!(
-                "n{} writes to {volume} without writes that the copy on n{} has",
-                machine + 1,
-                keeper + 1
-            ));
-        }
+        Some(self.latest.insert(key.clone(), version))
+    }
+
+    /// Whether the old or the new writer has lost entries since the data came to the old one.
+    fn is_forgotten(
+        &mut self,
+        world: &World,
+        (machine, task): (usize, &SimTask),
+        (last, is_second): (&Version, bool),
+        key: &VolumeKey,
+    ) -> bool {
+        let [own, other] = [machine, last.machine].map(|one| &world.machines[one]);
         // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
         let is_unseen = !task.spec.needs_lease()
             && (!other.has_agent()
@@ -375,24 +364,87 @@ impl Data {
         }
         let may_overlap = self
             .unseen_at
-            .get(&key)
+            .get(key)
             .is_some_and(|at| world.now() < *at + STOPPED_WITHIN);
-        let is_forgotten = (!is_second || may_overlap)
+        (!is_second || may_overlap)
             && [machine, last.machine]
                 .iter()
-                .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since));
-        let is_rescued = |one: usize| self.rescued.contains(&(one, volume.to_owned()));
-        let is_race = (is_first || is_rescued(machine))
-            && (last.is_first || is_rescued(last.machine))
-            && last.machine != machine
+                .any(|one| self.forgot_at.get(one).is_some_and(|at| *at >= last.since))
+    }
+
+    /// Whether two machines have created the volume at about the same time, out of each other's reach.
+    fn is_race(&self, world: &World, volume: &str, new: &Version, last: &Version) -> bool {
+        let is_first = |one: &Version| {
+            one.is_first || self.rescued.contains(&(one.machine, volume.to_owned()))
+        };
+        is_first(new)
+            && is_first(last)
+            && last.machine != new.machine
             && world.now() < last.since + FOUND_WITHIN
-            && [machine, last.machine]
+            && [new.machine, last.machine]
                 .iter()
-                .any(|one| self.absences.is_missed(*one, world.now()));
+                .any(|one| self.absences.is_missed(*one, world.now()))
+    }
+
+    fn wrote(
+        &mut self,
+        world: &World,
+        machine: usize,
+        volume: &str,
+        task: &SimTask,
+    ) -> Result<(), String> {
+        let (own, audit) = (&world.machines[machine], &world.audit);
+        let key = (volume.to_owned(), own.area(&task.spec).map(str::to_owned));
+        let Some(last) = self.note_writes(world, machine, &key, task) else {
+            return Ok(());
+        };
+        let place = |machine: usize| (machine, volume.to_owned());
+        let is_erased =
+            (last.as_ref()).is_some_and(|one| self.erased.contains(&place(one.machine)));
+        self.erased.remove(&place(machine));
+        let got_at = self.restored_at.remove(&place(machine));
+        let got_at = got_at.unwrap_or(world.now());
+        let Some(mut last) = last else {
+            return Ok(());
+        };
+        let (other, writes) = (&world.machines[last.machine], &own.contents[volume].writes);
+        if let Some(later) = other
+            .contents
+            .get(volume)
+            .filter(|data| data.writes.starts_with(&last.writes))
+        {
+            last.writes.clone_from(&later.writes);
+        }
+        let is_second = last.machine != machine && writers(other).any(|(name, _)| name == volume);
+        if !is_second && writes.starts_with(&last.writes) {
+            return Ok(());
+        }
+        // A user has asked for this data. What it replaces must be kept all the same.
+        if !is_second
+            && audit.chosen.iter().any(|(name, chosen, at)| {
+                name == volume && writes.starts_with(chosen) && *at >= last.began_at
+            })
+        {
+            self.replaced.push((volume.to_owned(), last));
+            return Ok(());
+        }
+        let excuse = self.excuse_for_loss(world, (machine, task), (&last, is_second), got_at);
+        if matches!(excuse, Some(Exemption::HomeGone | Exemption::HomeAway))
+            && let Some(keeper) = self.keeper_of_more(world, (machine, volume), &last, got_at)
+        {
+            return Err(format!(
+                "n{} writes to {volume} without writes that the copy on n{} has",
+                machine + 1,
+                keeper + 1
+            ));
+        }
+        let is_forgotten = self.is_forgotten(world, (machine, task), (&last, is_second), &key);
+        let is_race = self.is_race(world, volume, &self.latest[&key], &last);
         let (is_gone, may_restore) = (excuse.is_some(), excuse == Some(Exemption::HomeAway));
         if excuse.is_some_and(|one| audit.exempts(one, true))
             || audit.exempts(Exemption::HomeForgotten, is_forgotten)
             || audit.exempts(Exemption::FirstDataApart, is_race)
+            || audit.exempts(Exemption::VoidWrite, !is_second && last.is_void(own))
         {
             if let Some(new) = self
                 .latest

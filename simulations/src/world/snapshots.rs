@@ -16,8 +16,9 @@ use crate::{Contents, audit::TakenCopy, event::EventKind, machine::Origin, runti
 
 impl World {
     pub(super) fn begin_snapshot(&mut self, index: usize, ticket: Ticket, job: Box<SnapshotJob>) {
+        let data = self.contents_of(index, &job);
         let machine = &mut self.machines[index];
-        machine.snapshot_jobs.insert(ticket);
+        machine.snapshot_jobs.insert(ticket, data);
         let time = between(&self.runtime.copy, &mut machine.rng);
         self.schedule(time, index, EventKind::Snapshot(ticket, job));
     }
@@ -27,13 +28,13 @@ impl World {
     }
 
     pub(super) fn finish_snapshot(&mut self, index: usize, ticket: Ticket, job: &SnapshotJob) {
-        if !self.machines[index].snapshot_jobs.remove(&ticket) {
+        let Some(at_start) = self.machines[index].snapshot_jobs.remove(&ticket) else {
             return;
-        }
+        };
         let result = match &job.work {
             SnapshotWork::Take {
                 keeper, previous, ..
-            } => self.take_snapshot(index, job, keeper, previous.as_ref()),
+            } => self.take_snapshot(index, job, (keeper, previous.as_ref()), at_start),
             SnapshotWork::Restore { keeper, snapshot } => {
                 self.restore(index, job, keeper, snapshot)
             }
@@ -78,23 +79,28 @@ impl World {
         &mut self,
         index: usize,
         job: &SnapshotJob,
-        keeper: &NodeId,
-        previous: Option<&String>,
+        (keeper_node, previous): (&NodeId, Option<&String>),
+        at_start: BTreeMap<String, Contents>,
     ) -> SnapshotResult {
-        let (keeper, data) = (self.reach(index, keeper)?, self.contents_of(index, job));
+        let (keeper, data) = (
+            self.reach(index, keeper_node)?,
+            self.contents_of(index, job),
+        );
         if data.len() < job.volumes.len() {
             return Err(CopyFailure::lasting("a volume is missing".to_owned()));
         }
         if previous.and_then(|name| self.machines[keeper].snapshots.get(name)) == Some(&data) {
             return Ok(None);
         }
-        let name = self.store_snapshot(keeper, data.clone())?;
+        let name = self.store_snapshot(keeper, data)?;
         let at = self.now();
-        let copies = data.into_iter().map(|(volume, data)| TakenCopy {
+        tracing::debug!(name, slot = job.slot, "a copy is stored");
+        let copies = at_start.into_iter().map(|(volume, data)| TakenCopy {
             volume,
             writes: data.writes,
             maker: index,
             keeper,
+            keeper_node: *keeper_node,
             at,
         });
         self.audit.copies.extend(copies);
