@@ -64,6 +64,14 @@ impl<T> Queue<T> {
         self.heap.peek().map(|entry| time_of(entry.key))
     }
 
+    /// The time of the last event that passes a test.
+    pub(crate) fn last_at(&self, counts: impl Fn(&T) -> bool) -> Option<Duration> {
+        let entries = self.heap.iter();
+        let entries =
+            entries.filter(|entry| self.places[entry.place].as_ref().is_some_and(&counts));
+        entries.map(|entry| time_of(entry.key)).max()
+    }
+
     /// Removes the next event and returns it with its time.
     pub(crate) fn pop(&mut self) -> Option<(Duration, T)> {
         let Entry { key, place } = self.heap.pop()?;

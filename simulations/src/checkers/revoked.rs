@@ -16,14 +16,14 @@ use shoal_scheduler::registry::Actor;
 use super::{Checker, Happening};
 use crate::World;
 
-/// Packets that were sent before the last member heard of the removal arrive within this time.
+/// The time for what a relay or a connection still holds, and for the member's own disk.
 const ON_ITS_WAY: Duration = Duration::from_secs(10);
 
 /// A removed member.
 #[derive(Debug)]
 struct Outcast {
     node: NodeId,
-    /// When the last running member heard of the removal. `None` while some members have not heard of it.
+    /// When all has arrived that was sent before the last running member heard of the removal. `None` while some have not heard of it.
     shunned_since: Option<Duration>,
     /// The root of the member's registry when the member was last checked.
     root: u64,
@@ -76,7 +76,9 @@ impl Checker for Revoked {
             outcast.shunned_since = None;
             return Ok(());
         }
-        let since = *outcast.shunned_since.get_or_insert(world.now());
+        let since = *outcast
+            .shunned_since
+            .get_or_insert_with(|| world.arrivals_end_at(machine));
         let root = peer.registry().digests().root();
         if root == outcast.root {
             return Ok(());

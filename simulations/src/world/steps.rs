@@ -56,6 +56,13 @@ impl World {
         }
     }
 
+    /// When all that is on its way to a machine will have arrived.
+    pub(crate) fn arrivals_end_at(&self, machine: usize) -> Duration {
+        let arrives =
+            |event: &Event| event.machine == machine && matches!(event.kind, EventKind::Arrive(_));
+        self.events.last_at(arrives).unwrap_or(self.now)
+    }
+
     fn step(&mut self) -> Option<usize> {
         let (at, event) = self.events.pop()?;
         let index = event.machine;
