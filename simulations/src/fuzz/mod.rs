@@ -234,6 +234,8 @@ struct Run<'a> {
     drills: BTreeMap<&'static str, u32>,
     /// When the owners last looked after their machines.
     tended_at: Duration,
+    /// The machines that were told to reboot, each with the run of its agent that has announced it.
+    rebooting: BTreeMap<usize, u64>,
     orders: Orders,
     checkers: Vec<Box<dyn Checker + Send>>,
     /// The kinds of fault that can happen in this run.
@@ -287,6 +289,7 @@ impl<'a> Run<'a> {
             lan: None,
             drills: BTreeMap::new(),
             tended_at: Duration::ZERO,
+            rebooting: BTreeMap::new(),
             world,
             orders: Orders::default(),
             checkers: match case.lies.is_any() {

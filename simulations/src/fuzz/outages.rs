@@ -47,6 +47,8 @@ impl Run<'_> {
                     .for_each(|peer| {
                         peer.report_finding(shoal_scheduler::recovery::Finding::Reboots)
                     });
+                self.rebooting
+                    .insert(machine, self.world.machines[machine].life);
                 self.world.leave(machine);
             }
             Fault::DeadEngine => self.world.set_engine(machine, false),

@@ -26,6 +26,12 @@ impl Run<'_> {
             .iter_mut()
             .flat_map(|one| &mut one.peer)
             .for_each(|peer| drop(peer.view()));
+        // A shutdown may end after all faults were mended. The other nodes rightly wait for the boot.
+        for (machine, life) in &self.rebooting {
+            if self.world.machines[*machine].life == life + 1 {
+                self.world.boot(*machine);
+            }
+        }
         for machine in outsiders(&self.world) {
             tracing::info!(
                 machine = machine + 1,
