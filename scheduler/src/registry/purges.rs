@@ -2,10 +2,11 @@
 //!
 //! A node writes a purge at a moment when all members hold the same registry. For each author that its tombstones name, the purge has
 //! the last dot that they knew, and the dots up to it that the registry still held. All other writes up to that dot were replaced or
-//! removed for good. This is the causal context of an observed-remove set. Whether a write is purged depends only on the write and
-//! on the purges, so a disk from before a purge brings nothing back, whenever and from whom it hears of the purge.
+//! removed for good. This is the causal context of an observed-remove set. Whether a write is purged depends only on the
+//! entries, so a disk from before a purge brings nothing back, whenever and from whom it hears of the purge.
 //!
 //! A purge can remove what a tombstone can, so it counts as an order: a demoted node can't write one, and its dots are void once its author is removed.
+//! Another manager then repeats them in a purge of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -121,8 +122,7 @@ fn highest<'a>(all: impl Iterator<Item = &'a Dots>) -> Dots {
     last
 }
 
-/// Whether a write is a tombstone that may go. An order of a cluster with people never does: without its tombstone, any node could
-/// send the signed order that it replaced again.
+/// Whether a write is a tombstone that may be purged. One with an order's note stays, or any node could resend the signed order that it replaced.
 pub(super) fn is_plain_tombstone(write: &Write) -> bool {
     write.payload.is_none() && write.note.is_none()
 }
@@ -136,8 +136,7 @@ impl Registry {
             || (self.valid_purges().any(|one| one.leaves_out(write)) && self.can_be_purged(write))
     }
 
-    /// Whether a purge names this write or a later one of its author. Purges of removed nodes count here, too. If this
-    /// node lacks the write, it was replaced or removed.
+    /// Whether any purge, even a void one, reaches this write. If this node lacks it, it was replaced or removed.
     #[must_use]
     pub fn was_purged(&self, signed: &Signed) -> bool {
         let write = &signed.write;
@@ -146,7 +145,7 @@ impl Registry {
         is_reached && write.payload.is_some() && self.can_be_purged(write)
     }
 
-    /// Whether the dots of a purge apply to a write. A manager can't remove the others by itself, or they are never removed.
+    /// Whether a purge's dots apply to a write. They don't if no manager can remove it alone.
     pub(super) fn can_be_purged(&self, write: &Write) -> bool {
         let key = &write.key;
         let stays = key.says_whom_to_trust()
@@ -166,13 +165,30 @@ impl Registry {
             .collect()
     }
 
-    /// Whether an earlier version has written a purge that this node should repeat, so that it keeps old disks out.
+    /// Whether this node should repeat a purge of an earlier version or of a removed node, so that it keeps old disks out.
     pub(crate) fn has_purge_to_renew(&self) -> bool {
-        let (new, old): (Vec<_>, Vec<_>) = self.valid_purges().partition(|one| one.kept.is_some());
-        let covered = highest(new.iter().map(|one| &one.last));
+        let current = self.valid_purges().filter(|one| one.kept.is_some());
+        let covered = highest(current.map(|one| &one.last));
         let is_new = |(actor, dot): (&Actor, &u64)| covered.get(actor) < Some(dot);
-        old.iter().flat_map(|one| &one.last).any(is_new)
+        self.dots_to_renew().iter().any(is_new)
             && self.last_dots(&BTreeSet::new()).iter().any(is_new)
+    }
+
+    /// The last dots of the purges that keep no old disk out.
+    fn dots_to_renew(&self) -> Dots {
+        let (void, valid): (Vec<_>, Vec<_>) =
+            (self.purges()).partition(|one| self.trust.is_revoked(&one.by));
+        let mut void = highest(void.iter().map(|one| &one.last));
+        // A thief could name dots that a member has yet to use.
+        let is_used = |actor: &Actor, dot: u64| {
+            let mut writes = self.entries.values().flat_map(Entry::siblings);
+            self.trust.is_revoked(&actor.node)
+                || (*actor == self.author && dot <= self.counter)
+                || writes.any(|one| one.write.author == *actor && one.write.dot() >= dot)
+        };
+        void.retain(|actor, dot| is_used(actor, *dot));
+        let old = valid.iter().filter(|one| one.kept.is_none());
+        highest(old.map(|one| &one.last).chain([&void]))
     }
 
     /// The entry that purges these tombstones of this node. **All members must hold this very registry.** `None`: it would be too large.
@@ -199,19 +215,20 @@ impl Registry {
         (payload.len() <= PAYLOAD_BYTES_MAX).then_some((key, payload))
     }
 
-    /// For each author, the last write that these tombstones cover, or a purge that the next one of this node repeats.
+    /// Each author's last dot in these tombstones, and in the purges that this node's next one repeats.
     fn last_dots(&self, tombstones: &BTreeSet<u128>) -> Dots {
         if bugs::is_planted(PlantedBug::TombstoneDroppedEarly) {
             return Dots::new();
         }
-        let is_repeated = |one: &&Purge| one.by == self.author.node || one.kept.is_none();
-        let repeated = self.valid_purges().filter(is_repeated);
+        let own = self.valid_purges().filter(|one| one.by == self.author.node);
+        let renewed = self.dots_to_renew();
         let ripe = Vec::from_iter(
             self.tombstones()
                 .filter(|one| tombstones.contains(&one.hash)),
         );
         let clocks = ripe.iter().map(|one| &one.write.clock);
-        let mut last = Vec::from_iter(highest(repeated.map(|one| &one.last).chain(clocks)));
+        let all = own.map(|one| &one.last).chain([&renewed]).chain(clocks);
+        let mut last = Vec::from_iter(highest(all));
         last.sort_by_key(|(actor, dot)| (std::cmp::Reverse(*dot), *actor));
         last.into_iter().take(AUTHORS_MAX).collect()
     }

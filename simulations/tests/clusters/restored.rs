@@ -121,6 +121,27 @@ fn a_purged_removal_is_not_undone_by_an_old_disk() {
     }
 }
 
+#[test]
+fn a_purged_removal_outlives_the_node_that_has_purged_it() {
+    for creator in 0..3 {
+        let mut world = cluster(3, 1);
+        create(&mut world, creator, "old");
+        create(&mut world, creator, "stays");
+        world.run_for(SECOND * 5);
+        world.back_up();
+        remove(&mut world, 0, "old");
+        forgets_all_removals(&mut world);
+        let node = world.machines[0].id();
+        world.cut_power(0);
+        ordered(&mut world, 1, Order::RemoveNode { node, force: true });
+        world.run_for(SECOND * 120);
+        assert!(world.set_back(2, 0));
+        world.boot(2);
+        world.run_for(SECOND * 120);
+        assert_eq!(services(&mut world), [["stays"]; 2], "by {creator}");
+    }
+}
+
 /// The purger gives its purge up before the other manager has endorsed it, and takes the removed service from the old disk.
 #[test]
 fn registries_agree_after_a_node_with_an_old_disk_has_demoted_the_purger() {

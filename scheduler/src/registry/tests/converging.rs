@@ -24,7 +24,7 @@ const PROMOTION_AND_REMOVAL: &[Event] = &[
     (2, Write(0)),
 ];
 /// Longer histories, each of a few chosen events.
-const SCENES: [&[Event]; 6] = [
+const SCENES: [&[Event]; 7] = [
     PURGE_AND_DEMOTION,
     PROMOTION_AND_REMOVAL,
     &[
@@ -33,6 +33,13 @@ const SCENES: [&[Event]; 6] = [
         (1, Expel(0)),
         (2, Restore),
         (2, Write(0)),
+    ],
+    &[
+        (0, Remove(0)),
+        (0, Purge),
+        (1, Expel(0)),
+        (1, Purge),
+        (2, Restore),
     ],
     &[
         (0, Write(0)),

@@ -45,6 +45,34 @@ fn the_purge_of_an_earlier_version_is_renewed_once() {
     assert_eq!(old.digests().root(), second.digests().root());
 }
 
+#[test]
+fn the_purge_of_a_removed_node_is_renewed_except_for_dots_that_are_yet_to_come() {
+    for (last, is_renewed) in [(0, true), (1, false)] {
+        let [mut first, mut thief] = <[Registry; 2]>::try_from(registries(2)).unwrap();
+        let dot = write(&mut first, "a", Some("one"))
+            .open()
+            .unwrap()
+            .write
+            .dot();
+        let Actor { node, generation } = first.author();
+        // The removal takes at most two further dots.
+        let record = serde_json::json!({"LastDots": [[node.to_string(), generation, dot + last * 9]], "Kept": [[dot]]});
+        let key = Key::system(kind::PURGE, thief.author().node.to_string());
+        first.merge(removing::publish(
+            &mut thief,
+            vec![(key, json(&record).unwrap())],
+        ));
+        assert!(!first.has_purge_to_renew());
+        removing::remove(&mut first, &thief);
+        assert_eq!(first.has_purge_to_renew(), is_renewed);
+        let renewed = first.purge_of(&BTreeSet::new()).unwrap();
+        removing::publish(&mut first, vec![renewed]);
+        assert!(!first.has_purge_to_renew());
+        let later = write(&mut first, "b", Some("two")).open().unwrap();
+        assert!(!first.is_purged(&later));
+    }
+}
+
 proptest! {
     #[test]
     fn a_purge_with_any_numbers_leaves_members_and_facts(

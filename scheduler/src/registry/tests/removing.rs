@@ -3,7 +3,7 @@
 use super::*;
 
 /// Removes a node and endorses the writes of that node that `by` holds. Returns all writes for sending.
-fn remove(by: &mut Registry, removed: &Registry) -> Vec<SignedBytes> {
+pub(super) fn remove(by: &mut Registry, removed: &Registry) -> Vec<SignedBytes> {
     let (me, node) = (by.author().node, removed.author().node);
     let hashes = by
         .unendorsed_without(node)

@@ -130,7 +130,8 @@ pub(super) fn after(all: &[&Registry], backup: &Registry, (at, action): Event) -
         Action::Purge => {
             let mut members = all.iter().filter(|one| is_member(old, &one.author.node));
             let agree = members.all(|one| one.digests.root() == old.digests.root());
-            let tombstones = Some(old.own_tombstones()).filter(|all| agree && !all.is_empty())?;
+            let is_due = |all: &BTreeSet<u128>| !all.is_empty() || old.has_purge_to_renew();
+            let tombstones = Some(old.own_tombstones()).filter(|all| agree && is_due(all))?;
             entries(vec![old.purge_of(&tombstones)?])
         }
         Action::Promote(of) if old.trust.is_demoted(&id(of)) => entries(old.promotions_of(id(of))),
