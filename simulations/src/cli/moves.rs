@@ -11,7 +11,7 @@ use super::{note, say};
 /// Options of `moves`.
 #[derive(Args, Debug)]
 pub(crate) struct MovesArgs {
-    /// The sizes of the clusters
+    /// The sizes of the clusters, separated by commas
     #[arg(
         long,
         value_delimiter = ',',
@@ -26,10 +26,15 @@ pub(crate) struct MovesArgs {
 
 /// Prints a table with the mean number of moves for each event, each size and each version of the placement function.
 pub(crate) fn run(args: &MovesArgs) -> ExitCode {
-    say("| event | nodes | needed | version 1 | version 2 |");
-    say("|---|---|---|---|---|");
-    let versions = (1..=PLACEMENT_VERSION).filter_map(|version| Version::lowest([version]).ok());
-    let versions: Vec<Version> = versions.collect();
+    let versions = (1..=PLACEMENT_VERSION).filter_map(|number| {
+        Some((
+            format!(" version {number} |"),
+            Version::lowest([number]).ok()?,
+        ))
+    });
+    let (titles, versions): (String, Vec<Version>) = versions.unzip();
+    say(&format!("| event | nodes | needed |{titles}"));
+    say(&format!("|---|---|---|{}", "---|".repeat(versions.len())));
     let mut lines: Vec<Vec<String>> = vec![Vec::new(); Event::ALL.len()];
     for nodes in args.nodes.iter().copied() {
         note(&format!("{nodes} nodes ..."));

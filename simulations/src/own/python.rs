@@ -6,6 +6,7 @@ use std::{
     io::{BufRead, BufReader, Write},
     path::PathBuf,
     process::{ChildStdin, ChildStdout, Command, Stdio},
+    sync::Arc,
 };
 
 use serde::Deserialize;
@@ -21,6 +22,8 @@ const VARIABLE: &str = "SHOAL_SIM_PYTHON";
 #[derive(Clone, Debug)]
 pub(crate) struct Function {
     pub(crate) file: PathBuf,
+    /// The file as it was when the plan was read, so that an edit does not reach the runs of a sweep that has begun.
+    pub(crate) code: Arc<[u8]>,
     name: String,
 }
 
@@ -39,6 +42,7 @@ impl Function {
         let (file, name) = text.rsplit_once(':')?;
         (file.ends_with(".py") && !name.is_empty()).then(|| Self {
             file: file.into(),
+            code: Arc::default(),
             name: name.to_owned(),
         })
     }
@@ -67,7 +71,7 @@ impl Function {
         ]);
         // Otherwise the order of a set of texts would differ from run to run.
         command.env("PYTHONHASHSEED", "0");
-        // A ^C lets the runs of a sweep end, so it must not reach their interpreters.
+        // After ^C, a sweep finishes its runs, so the signal must not reach their interpreters.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
@@ -79,7 +83,10 @@ impl Function {
         });
         let pipes = process.stdin.take().zip(process.stdout.take());
         watch.adopt(process);
-        let (questions, answers) = pipes.expect("both are piped");
+        let (mut questions, answers) = pipes.expect("both are piped");
+        // If the interpreter has ended, the first question finds that out.
+        let _ = writeln!(questions, "{}", self.code.len())
+            .and_then(|()| questions.write_all(&self.code));
         Box::new(Interpreter(questions, BufReader::new(answers)))
     }
 }

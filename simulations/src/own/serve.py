@@ -1,14 +1,17 @@
-"""Calls a placement rule for each line of the standard input, and answers with a line. `python.rs` is the other side."""
+"""Calls a placement rule for each line of the standard input, and answers with a line.
+
+The length and the bytes of the rule's file come first. `python.rs` is the other side.
+"""
 
 import json
 import os
 import pathlib
 import random
-import runpy
 import sys
 import threading
 import time
 import traceback
+import types
 from collections.abc import Mapping
 from typing import TextIO
 
@@ -23,11 +26,15 @@ def end_with(parent: int) -> None:
 def serve(answers: TextIO, file: str, name: str, seed: str, parameters: str) -> None:
     random.seed(int(seed))
     sys.path[0] = str(pathlib.Path(file).parent)
-    rule = runpy.run_path(file).get(name)
+    module = sys.modules["<rule>"] = types.ModuleType("<rule>")
+    module.__file__ = file
+    questions = sys.stdin.buffer
+    exec(compile(questions.read(int(questions.readline())), file, "exec"), vars(module))  # noqa: S102
+    rule = vars(module).get(name)
     if rule is None:
         raise NameError(f"{file} has no function {name}")
     before: dict[tuple[str, int], str] = {}
-    for line in sys.stdin:
+    for line in questions:
         nodes, pairs = json.loads(line)
         slots = [(service, number) for service, number in pairs]
         owners = rule(nodes, list(slots), before, **json.loads(parameters))

@@ -32,7 +32,7 @@ static LEFT_BEHIND: AtomicUsize = AtomicUsize::new(0);
 /// What a rule has done wrong. It unwinds the run's thread.
 struct Misconduct(String);
 
-/// Ends the run. `what` goes on after the rule's name.
+/// Fails the run with "the rule NAME `what`".
 pub(super) fn fail(what: String) -> ! {
     resume_unwind(Box::new(Misconduct(what)))
 }

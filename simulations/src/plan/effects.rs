@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Plan, rules::Rule};
+use super::{FaultKind, Plan, rules::Rule};
 use crate::{
     placement::{Algorithm, Fit},
     rivals::System,
@@ -30,6 +30,12 @@ impl Plan {
         let fit = self.placement.as_ref().and_then(|one| one.fit);
         let why = match (section, name) {
             ("rival", "") => return None,
+            ("rival", "blocking")
+                if matches!(system, System::Memberlist | System::Lifeguard)
+                    && self.faults.iter().all(|one| one.kind != FaultKind::Stall) =>
+            {
+                "it needs a fault of the kind stall"
+            }
             ("rival", name) => return self.ignores_parameter(name),
             ("call_limit", _) if !self.has_own_rule() => "it is only for rules of your own",
             ("protocol", _) | ("cluster", "profile") if has_own_parameters => {
@@ -51,6 +57,15 @@ impl Plan {
                 if !matches!(rule, Rule::BuiltIn(Algorithm::Ring) | Rule::BoundedRing) =>
             {
                 "it is only for ring and bounded-ring"
+            }
+            ("protocol", "ask_through_others")
+                if self.protocol.confirm_suspicions == Some(false) =>
+            {
+                "it needs protocol.confirm_suspicions"
+            }
+            ("faults", place) if parts.next() == Some("every") => {
+                let fault = self.faults.get(place.parse::<usize>().ok()?)?;
+                (fault.repeat == 0).then_some("it needs repeat")?
             }
             ("links", "reorder_delay") if self.links.reordering.0 == 0.0 => {
                 "it needs links.reordering"

@@ -17,7 +17,7 @@ impl Plan {
         failures.map_err(|what| wrong("failures", what))
     }
 
-    /// Reads the files of `[workload]` and `[failures]`, and finds that of a Python rule. A plan that names files can't run without this.
+    /// Reads the files of `[workload]` and `[failures]`, and that of a Python rule. A plan that names files can't run without this.
     ///
     /// # Errors
     /// If a trace can't be read, is not valid, or is too large for the run.
@@ -33,7 +33,8 @@ impl Plan {
         }
         let extras = &mut self.sweep.extras;
         if let Some(Rule::Python(function)) = &mut extras.other_rule {
-            function.file = library.code(&function.file).map_err(PlanError::new)?;
+            (function.file, function.code) =
+                library.code(&function.file).map_err(PlanError::new)?;
         }
         if extras.own_detector.is_some() || matches!(extras.other_rule, Some(Rule::Own(..))) {
             library.this_program().map_err(PlanError::new)?;

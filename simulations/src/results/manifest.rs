@@ -202,7 +202,10 @@ impl Manifest {
                 Some(hash) => format!("{file} (BLAKE3 {hash})"),
                 None => format!("no {file}"),
             };
-            same("trace", name(there), name(self))?;
+            let is_code =
+                file == "this program" || Path::new(file).extension() == Some("py".as_ref());
+            let what = if is_code { "rule" } else { "trace" };
+            same(what, name(there), name(self))?;
         }
         same(
             "limit of samples per run",

@@ -70,7 +70,8 @@ fn ending(finished: &Finished, options: &Options) -> String {
     for (run, failure) in failed.take(SHOWN_MAX) {
         let point = &manifest.points[run.point];
         let short: String = failure.chars().take(500).collect();
-        lines.push(format!("failed: seed {} of {point}: {short}", run.seed));
+        let of = if point.axes().is_empty() { "" } else { " of " };
+        lines.push(format!("failed: seed {}{of}{point}: {short}", run.seed));
     }
     let totals = &manifest.totals;
     if totals.failed > SHOWN_MAX as u64 {

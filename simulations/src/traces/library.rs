@@ -14,6 +14,7 @@ use super::{
 
 /// The maximum memory for the workloads of all points of a sweep together, in bytes.
 const BYTES_MAX: u64 = 4 << 30;
+const CODE_BYTES_MAX: u64 = 64 << 20;
 
 /// The traces that were read so far.
 #[derive(Debug, Default)]
@@ -75,11 +76,19 @@ impl Library {
         Ok(rows)
     }
 
-    /// The path of a rule's file. Its hash keeps the results of other code apart.
-    pub(crate) fn code(&mut self, name: &Path) -> Result<PathBuf, String> {
-        self.read(name, |path| {
-            std::path::absolute(path).map_err(|error| error.to_string())
-        })
+    /// The path and the bytes of a rule's file. Its hash keeps the results of other code apart.
+    pub(crate) fn code(&mut self, name: &Path) -> Result<(PathBuf, Arc<[u8]>), String> {
+        let (path, code): (_, Arc<[u8]>) = self.read(name, |path| {
+            let read = || match fs::metadata(path)?.len() > CODE_BYTES_MAX {
+                true => Err(std::io::Error::other(
+                    "a rule's file may have at most 64 MiB",
+                )),
+                false => Ok((std::path::absolute(path)?, fs::read(path)?.into())),
+            };
+            read().map_err(|error| error.to_string())
+        })?;
+        self.count(code.len() as u64)?;
+        Ok((path, code))
     }
 
     /// The same for the rules that are part of this program.

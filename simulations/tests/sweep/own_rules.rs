@@ -189,3 +189,23 @@ fn a_sweep_keeps_the_results_of_good_rules_beside_faulty_ones_in_python() {
     let (status, said, _) = sweep(&plan, &out);
     assert_eq!(status, Some(2), "results of other code were mixed: {said}");
 }
+
+#[test]
+fn an_edit_of_a_rule_does_not_reach_a_sweep_that_has_begun() {
+    if !has_python() {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let [rules, plan, out] = ["rules.py", "plan.toml", "out"].map(|name| folder.path().join(name));
+    let text = "title = 't'\nmeasure = ['placement']\ncluster.nodes = 3\nplacement.algorithm = 'rules.py:good'\n\
+                sweep.vary.'placement.slots_per_node' = [1, 2, 3]";
+    let edit = "open(__file__, 'w').write('no Python')";
+    fs::write(&rules, format!("\u{feff}{RULES}{edit}")).unwrap();
+    fs::write(&plan, text).unwrap();
+    let (status, said, _) = sweep(&plan, &out);
+    assert!(
+        status == Some(0) && said.contains("runs=6 of 6 failed=0"),
+        "{said}"
+    );
+    assert_eq!(fs::read_to_string(rules).unwrap(), "no Python");
+}

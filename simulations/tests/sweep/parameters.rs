@@ -92,6 +92,17 @@ fn a_key_without_an_effect_is_refused() {
             of_system("shoal", "rival.suspicion = '1 s'"),
             "rival.suspicion",
         ),
+        (
+            of_system("lifeguard", "rival.blocking = true"),
+            "rival.blocking",
+        ),
+        (
+            of_system(
+                "shoal",
+                "protocol = { confirm_suspicions = false, ask_through_others = false }",
+            ),
+            "protocol.ask_through_others",
+        ),
         (of_system("shoal", "links.queue = '1 s'"), "links.queue"),
         (of_system("shoal", "call_limit = '1 s'"), "call_limit"),
         (
