@@ -82,8 +82,8 @@ pub(in crate::peer) fn difference(known: &Knowledge) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "{} has not agreed with {} on the cluster's state for minutes, so they may run other tasks. Compare \
-             `shoal node ls` on both: if they have no manager in common, promote a third node. If only one of them knows \
-             of a theft, report it on the other, too",
+             `shoal node ls` on both: they need a common manager that is up. Start one, or promote a third node. If only one \
+             of them knows of a theft, report it on the other, too",
             known.desired.name_for_people(&known.me()),
             names.join(", ")
         )

@@ -70,6 +70,7 @@ pub(crate) async fn get(
     status
         .warnings
         .extend(notices::warnings(&view, &recovery, &told, now));
+    status.warnings.retain(|text| !status.alarms.contains(text));
     if tenant.is_none() {
         status.warnings.extend(restores);
         crate::cluster::rounds::add_to_status(&handle, &mut status);
