@@ -14,6 +14,17 @@ use crate::{World, checkers::Happening};
 const EVERY: Duration = Duration::from_secs(30);
 
 impl Run<'_> {
+    /// A shutdown may end after all faults were mended. The other nodes rightly wait for a reboot, and for a zone that is offline.
+    fn boot_awaited(&mut self) {
+        for index in 0..self.world.machines.len() {
+            let (all, machine) = (&self.world.machines, &self.world.machines[index]);
+            let reboots = (self.rebooting.get(&index)).is_some_and(|life| machine.life == life + 1);
+            if reboots || !(all.iter()).any(|one| one.zone() == machine.zone() && one.has_agent()) {
+                self.world.boot(index);
+            }
+        }
+    }
+
     /// Resets machines whose admission the managers refuse, and removes nodes whose machines were wiped.
     pub(super) fn tend_machines(&mut self) {
         if self.world.now() < self.tended_at + EVERY {
@@ -26,12 +37,7 @@ impl Run<'_> {
             .iter_mut()
             .flat_map(|one| &mut one.peer)
             .for_each(|peer| drop(peer.view()));
-        // A shutdown may end after all faults were mended. The other nodes rightly wait for the boot.
-        for (machine, life) in &self.rebooting {
-            if self.world.machines[*machine].life == life + 1 {
-                self.world.boot(*machine);
-            }
-        }
+        self.boot_awaited();
         for machine in outsiders(&self.world) {
             tracing::info!(
                 machine = machine + 1,
