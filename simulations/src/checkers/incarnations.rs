@@ -15,9 +15,9 @@ struct Life {
     number: u64,
     /// The highest incarnation of this run.
     highest: u64,
-    /// How many writes the disk had accepted and refused when this run began.
-    writes: u64,
-    refused: u64,
+    /// How many writes the disk had accepted and refused before this run, and at its last event.
+    writes: [u64; 2],
+    refused: [u64; 2],
 }
 
 /// The last run that was seen, by machine and by the number of the machine's key.
@@ -45,15 +45,17 @@ impl Checker for Incarnations {
         let last = self.0.entry((machine, now.keys)).or_default();
         let before = *last;
         last.highest = last.highest.max(incarnation);
+        (last.writes[1], last.refused[1]) = (now.disk.writes, now.disk.refused);
         if before.number == now.life {
             return Ok(());
         }
         last.number = now.life;
         // What an excused run has forgotten, later runs can't know either.
         last.highest = incarnation;
-        (last.writes, last.refused) = (now.disk.writes, now.disk.refused);
+        (last.writes[0], last.refused[0]) = (before.writes[1], before.refused[1]);
         // If the disk accepted no write or refused one, the agent may not remember its incarnation.
-        let could_persist = now.disk.writes > before.writes && now.disk.refused == before.refused;
+        let could_persist =
+            before.writes[1] > before.writes[0] && before.refused[1] == before.refused[0];
         if incarnation <= before.highest
             && !world
                 .audit
