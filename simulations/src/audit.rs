@@ -70,6 +70,8 @@ exemptions! {
     CopyBeforeRestore = "copy-before-restore",
     /// A node that a person has removed goes on writing to its own data.
     WriterRemoved = "writer-removed",
+    /// A person has removed at least half of a zone's boxes while they ran out of reach. They still grant their own leases.
+    RemovedVoters = "removed-voters-still-run",
     /// A node was wiped before it could tell the former home that it had restored a copy.
     RestorerWiped = "restorer-wiped",
     /// The old or the new writer has lost entries since the data came to the old one. They write at the same time only

@@ -18,6 +18,7 @@ use shoal_scheduler::{
 use super::{
     Checker, Happening,
     absence::{Absences, FOUND_WITHIN},
+    demand::is_given_up,
 };
 use crate::{
     Machine, SimTask, World,
@@ -45,7 +46,7 @@ struct Version {
     began_at: Duration,
     /// Whether this machine has created the volume.
     is_first: bool,
-    /// Whether another machine has known the service while its task wrote.
+    /// Whether another manager has known the service while its task wrote.
     is_announced: bool,
     /// The node that has restored an older copy in its place.
     restorer: Option<NodeId>,
@@ -74,8 +75,10 @@ pub(super) struct Data {
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When two machines last wrote to a volume out of each other's reach.
     unseen_at: BTreeMap<VolumeKey, Duration>,
-    /// When each machine last lost entries.
+    /// When each machine last lost entries, or first ran after that.
     forgot_at: BTreeMap<usize, Duration>,
+    /// The machines that have not run since.
+    unaware: BTreeSet<usize>,
     /// The volumes whose replica on a machine was replaced by an old image of its disk, since it last wrote to them.
     erased: BTreeSet<(usize, String)>,
     /// The volumes that machines have got from a node that a person had removed, and so given up.
@@ -101,6 +104,7 @@ impl Checker for Data {
     fn heard(&mut self, world: &World, happening: &Happening) {
         if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
             self.forgot_at.insert(*machine, world.now());
+            self.unaware.insert(*machine);
         }
         if let Happening::DiskSetBack { machine } = happening {
             let mirrored = world.machines[*machine]
@@ -115,6 +119,9 @@ impl Checker for Data {
     fn after_event(&mut self, world: &World, machine: usize) -> Result<(), String> {
         self.absences.look(world);
         let own = &world.machines[machine];
+        if own.has_agent() && self.unaware.remove(&machine) {
+            self.forgot_at.insert(machine, world.now());
+        }
         for (volume, _) in own
             .contents
             .iter()
@@ -247,7 +254,8 @@ impl Data {
         }
         // A lease also keeps a removed node from writing beside its heir.
         if is_second && task.spec.needs_lease() {
-            return None;
+            return is_given_up(world, last.machine, machine, &task.spec)
+                .then_some(Exemption::RemovedVoters);
         }
         if is_removed(machine) {
             return Some(Exemption::WriterRemoved);
@@ -310,9 +318,10 @@ impl Data {
         let own = &world.machines[machine];
         let writes = &own.contents[&key.0].writes;
         let is_announced = || {
-            let others = world.machines.iter().filter(|one| one.id() != own.id());
+            let others = (0..world.machines.len())
+                .filter(|one| *one != machine && world.accepts_orders(*one));
             let service = Key::of(kind::SERVICE, &task.spec.name);
-            let mut peers = others.flat_map(|one| &one.peer);
+            let mut peers = others.flat_map(|one| &world.machines[one].peer);
             peers.any(|peer| peer.registry().entry(&service).is_some())
         };
         let last = self.latest.get_mut(key);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_scheduler::{
+    peer::Peer,
     spec::{Availability, ServiceSpec, zone},
     task::{ServiceId, Slot},
     view::ServiceView,
@@ -119,6 +120,17 @@ pub(super) fn electorate(world: &World, machine: usize, spec: &ServiceSpec) -> V
     (0..world.machines.len()).filter(may_vote).collect()
 }
 
+/// Whether a person has given a zone new voters by removing at least half of the old ones, although one of these two
+/// machines is among them, and still runs out of the other's reach.
+pub(super) fn is_given_up(world: &World, one: usize, other: usize, spec: &ServiceSpec) -> bool {
+    let voters = electorate(world, one, spec);
+    let is_removed = |index: &&usize| world.machines[**index].is_condemned;
+    spec.is_per_zone()
+        && is_removed(&&one) != is_removed(&&other)
+        && (world.links.is_cut(one, other) || world.links.is_cut(other, one))
+        && voters.iter().filter(is_removed).count() * 2 >= voters.len()
+}
+
 /// Whether a machine has data in the service's volume, and no other machine has gone on with that data.
 pub(super) fn has_unrelated_data(world: &World, machine: &Machine, spec: &ServiceSpec) -> bool {
     spec.container().mounts.iter().any(|mount| {
@@ -206,25 +218,30 @@ pub(super) fn lacks_replica(world: &World, service: ServiceId, spec: &ServiceSpe
         )
     };
 
+    let is_lost = |home| {
+        world
+            .running()
+            .into_iter()
+            .all(|one| world.machines[one].id() != home || !world.accepts_orders(one))
+    };
+    let has_lost_home = || (world.running().into_iter().filter_map(home_for)).any(is_lost);
     let Some(latest) = world
         .audit
         .records
         .get(image)
         .filter(|one| !one.volumes.is_empty())
     else {
-        let is_lost = |home| {
-            world
-                .running()
-                .into_iter()
-                .all(|one| world.machines[one].id() != home || !world.accepts_orders(one))
-        };
-        return is_of_mirrored_app(world, spec)
-            && world
-                .running()
-                .into_iter()
-                .filter_map(home_for)
-                .any(is_lost);
+        return is_of_mirrored_app(world, spec) && has_lost_home();
     };
+    let is_left_out = |peer: &Peer| {
+        let services = peer.placement().0.services;
+        let mirrored = services.values().filter(|one| one.mirror() == Some(image));
+        let mut mounts = mirrored.flat_map(|one| &one.container().mounts);
+        mounts.any(|mount| !latest.volumes.contains_key(&mount.source))
+    };
+    if (world.machines.iter().flat_map(|one| &one.peer)).any(is_left_out) && has_lost_home() {
+        return true;
+    }
     let is_current = |machine: &Machine| {
         machine
             .disk

@@ -15,7 +15,7 @@ use std::{
 
 use shoal_scheduler::{lease::Voters, task::TaskId};
 
-use super::{Checker, Happening};
+use super::{Checker, Happening, demand::is_given_up};
 use crate::{Machine, SimTask, World, audit::Exemption};
 
 /// A lease that outdated voters have granted ends within this time.
@@ -73,8 +73,12 @@ impl Singletons {
             .filter(|other| own.shares_slots(&world.machines[*other], &task.spec));
         let second = machines.find(|index| running(world, *index).any(is_second));
         let is_excused = self.excused_until.is_some_and(|until| world.now() < until);
-        if let Some(other) =
-            second.filter(|_| !world.audit.exempts(Exemption::OldVotes, is_excused))
+        if let Some(other) = second
+            && !world.audit.exempts(Exemption::OldVotes, is_excused)
+            && !world.audit.exempts(
+                Exemption::RemovedVoters,
+                is_given_up(world, other, machine, &task.spec),
+            )
         {
             return Err(format!(
                 "n{} started {name}, which still runs on n{}",
