@@ -1,4 +1,4 @@
-//! Makes a rival from its parameters, which are the fields of a struct, and stand in a plan's section `[rival]`.
+//! Makes a detector or a placement rule from the keys of a plan's `[rival]`, which are the fields of a struct.
 
 use std::{fmt, sync::Arc};
 

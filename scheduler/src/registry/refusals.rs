@@ -48,7 +48,7 @@ impl Registry {
                 remedy.give_up.push(signed);
             }
         }
-        // Without its demotion, this node may endorse the other writes. So that one goes first.
+        // This node's demotion goes first: it may then endorse the other writes.
         let is_own_demotion = |signed: &Arc<Signed>| self.is_of_own_role(signed, kind::DEMOTION);
         if remedy.give_up.iter().any(is_own_demotion) {
             remedy.give_up.retain(is_own_demotion);
@@ -56,7 +56,7 @@ impl Registry {
         remedy
     }
 
-    /// Drops writes that promoted members refuse, and what rests on them. Returns the entries that changed.
+    /// Gives up refused writes, and what rests on them. Returns the entries that changed.
     pub fn let_go(&mut self, refused: &[WriteId]) -> BTreeSet<Key> {
         let held = Vec::from_iter(refused.iter().filter_map(|id| self.held(id)));
         let mut changed = self.drop_writes(&held);

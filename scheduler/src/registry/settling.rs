@@ -10,7 +10,7 @@ use super::{Entry, Key, Registry, Signed, kind};
 use crate::marks::mark;
 
 impl Registry {
-    /// Follows the changes of these entries through. Returns the further entries that changed.
+    /// Applies the rules after these entries have changed. Returns the further entries that changed.
     pub(crate) fn settle(&mut self, changed: &BTreeSet<Key>) -> BTreeSet<Key> {
         let mut further = BTreeSet::new();
         if changed.iter().any(Key::says_whom_to_trust) {

@@ -31,7 +31,7 @@ fn withstands(seed: u64, lies: Lies) -> fuzz::Report {
 fn seeds_that_once_failed_pass() {
     // A demoted node had dropped an order. Then it refused the write that the others held instead of this order.
     withstands(6_025, Lies::all());
-    // An evicted node kept writing while it fetched the cluster's state, so it never held the same state.
+    // An evicted node keeps writing while it returns.
     withstands(6_007, Lies::all());
 }
 
