@@ -17,7 +17,7 @@ jobs:
     # Debian 12 has the oldest Docker and restic that Shoal supports. The lab needs namespaces and control groups, and a
     # /tmp that is no overlay.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns host --volume /tmp
     steps:
       - uses: actions/checkout@v4

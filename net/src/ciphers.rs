@@ -33,6 +33,7 @@ pub(crate) fn provider() -> CryptoProvider {
 }
 
 fn provider_for(has_fast_aes: bool) -> CryptoProvider {
+    #[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
     let mut provider = ring::default_provider();
     provider
         .cipher_suites

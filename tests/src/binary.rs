@@ -21,8 +21,9 @@ pub fn shoal_binary() -> PathBuf {
         return path;
     }
     let test = std::env::current_exe().expect("this test has a path");
-    let profile = test.parent().and_then(|deps| deps.parent());
-    let path = profile.expect("target/PROFILE/deps/TEST").join("shoal");
+    let profile = test.ancestors().nth(5);
+    let profile = profile.expect("target/PROFILE/build/PACKAGE/HASH/out/TEST");
+    let path = profile.join("shoal");
     assert!(
         path.is_file(),
         "{} does not exist: run `cargo build -p shoal` first, or set SHOAL_BIN",
@@ -57,7 +58,6 @@ fn latest_release() -> &'static str {
 ///
 /// # Panics
 /// If the build fails.
-#[expect(clippy::print_stdout, reason = "says what was skipped, and why")]
 #[must_use]
 pub fn released_binary(name: &str) -> Option<PathBuf> {
     if name != latest_release() && leaves_out(&format!("the release {name}")) {
@@ -79,7 +79,6 @@ pub fn released_binary(name: &str) -> Option<PathBuf> {
 }
 
 /// Whether this run leaves out packages and the releases before the latest, as `tests/run --most` does. If so, prints that.
-#[expect(clippy::print_stdout, reason = "says what was left out")]
 #[must_use]
 pub fn leaves_out(what: &str) -> bool {
     let is_short = std::env::var_os("SHOAL_MOST").is_some_and(|value| !value.is_empty());

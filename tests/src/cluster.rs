@@ -260,10 +260,6 @@ impl IndexMut<usize> for Cluster {
 }
 
 impl Drop for Cluster {
-    #[expect(
-        clippy::print_stderr,
-        reason = "the test harness captures it, and shows it if the test fails"
-    )]
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.folder.disable_cleanup(true);

@@ -91,7 +91,6 @@ impl Lab {
         Self::make(size, false, "pi-", &[])
     }
 
-    #[expect(clippy::print_stdout, reason = "says what was skipped, and why")]
     fn make(
         size: usize,
         with_agents: bool,

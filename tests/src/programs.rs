@@ -17,7 +17,6 @@ use nix::{
 use crate::Said;
 
 /// Whether all these programs are installed. If not, prints that the test is skipped.
-#[expect(clippy::print_stdout, reason = "says what was skipped, and why")]
 #[must_use]
 pub fn has_programs(names: &[&str]) -> bool {
     let is_there = |name: &str| {

@@ -13,11 +13,11 @@ case "$*" in
     echo '  Executable tests/agents/main.rs (/bin/true)' ;;
 "tree "*) printf 'shoal v0.1.0 (/x)\n\nshoal-net v0.1.0 (/x)\n' ;;
 *"--package=shoal "*)
-    echo '     Running unittests src/lib.rs (target/debug/deps/shoal-1a2b)'
+    echo '     Running unittests src/lib.rs (target/debug/build/shoal/1a2b/out/shoal-1a2b)'
     printf 'test api::lists ... FAILED\n\nfailures:\n\n---- api::lists stdout ----\nno\n\n'
     printf 'failures:\n    api::lists\n\ntest result: FAILED. 1 passed; 1 failed\n\n'
     echo 'error: test failed, to rerun pass `-p shoal --lib`'
-    echo '     Running tests/process_runtime.rs (target/debug/deps/process_runtime-3c4d)'
+    echo '     Running tests/process_runtime.rs (target/debug/build/shoal/3c4d/out/process_runtime-3c4d)'
     echo 'error: test failed, to rerun pass `-p shoal --test process_runtime`'
     exit 101 ;;
 esac

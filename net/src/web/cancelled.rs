@@ -49,7 +49,7 @@ impl Drop for OpenRequest {
         if self.is_answered {
             let one_less = |number: usize| number.checked_sub(1);
             // An error means that the number is 0.
-            let _ = number.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+            let _ = number.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
         } else if number.fetch_add(1, Ordering::Relaxed) >= CANCELLED_MAX {
             self.cancelled.too_many.cancel();
         }

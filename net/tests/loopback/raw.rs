@@ -12,7 +12,7 @@ use rustls::{
         AlwaysResolvesClientRawPublicKeys,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::ring::default_provider,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime},
     server::{
         AlwaysResolvesServerRawPublicKeys,
@@ -200,4 +200,9 @@ numbered!(Hello { 3 epoch, 5 versions });
 /// The hello of a member that speaks these versions.
 pub(crate) fn hello(versions: Versions) -> Vec<u8> {
     codec::encode(&Hello { epoch: 0, versions })
+}
+
+#[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
+fn default_provider() -> CryptoProvider {
+    ring::default_provider()
 }

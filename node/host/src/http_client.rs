@@ -74,6 +74,7 @@ fn is_local(uri: &Uri) -> bool {
 
 fn client(uri: &Uri) -> Result<Client, BoxError> {
     // This fails only if it is installed already.
+    #[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
     let _ = ring::default_provider().install_default();
     let builder = || {
         // Firewalls in front of chat services refuse a request without a user agent.

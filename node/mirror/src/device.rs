@@ -10,9 +10,9 @@ use std::{
 };
 
 use fuser::{
-    Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, KernelConfig,
-    LockOwner, MountOption, OpenFlags, ReplyAttr, ReplyData, ReplyEmpty, ReplyOpen, ReplyWrite,
-    Request, Session, SessionACL, WriteFlags,
+    Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, InitFlags,
+    KernelConfig, LockOwner, MountOption, OpenFlags, ReplyAttr, ReplyData, ReplyEmpty, ReplyOpen,
+    ReplyWrite, Request, Session, SessionACL, WriteFlags,
 };
 
 use crate::frame::DATA_MAX;
@@ -50,6 +50,8 @@ struct Device(Arc<dyn Disk>);
 
 impl Filesystem for Device {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // With it, the parts of one write may arrive out of order.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         config
             .set_max_write(DATA_MAX as u32)
             .map(drop)

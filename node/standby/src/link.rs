@@ -269,7 +269,8 @@ impl Link {
                 .known
                 .get(&key)
                 .is_none_or(|known| !known.is_file);
-        self.before = Some(self.uncache(key)).filter(|_| !is_new);
+        let before = self.uncache(key);
+        self.before = (!is_new).then_some(before);
         self.change(Change::Open {
             path: entry.path.clone(),
             is_new,

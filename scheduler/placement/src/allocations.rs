@@ -294,7 +294,7 @@ impl<'a> Allocations<'a> {
         if let Some(count) = tally.by_node.get_mut(node as usize) {
             *count += 1;
         }
-        let mut branch = Some(tree.leaf_of(node)).filter(|_| !tally.by_branch.is_empty());
+        let mut branch = (!tally.by_branch.is_empty()).then_some(tree.leaf_of(node));
         while let Some(index) = branch {
             tally.by_branch[index as usize] += 1;
             branch = tree.parent(index);

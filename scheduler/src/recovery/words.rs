@@ -136,7 +136,7 @@ impl Situation {
         let absent = self.replicas.iter().flat_map(|all| &all.absent);
         let names = Vec::from_iter(
             absent
-                .chain(Some(&self.home_name).filter(|_| self.home != Home::Removed))
+                .chain((self.home != Home::Removed).then_some(&self.home_name))
                 .map(String::as_str),
         )
         .join(" or ");

@@ -49,7 +49,6 @@ enum Command {
 }
 
 /// Runs the program with the arguments of this process.
-#[must_use]
 pub fn run() -> ExitCode {
     match Cli::parse().command {
         Command::Fuzz(args) => fuzz::run(&args),

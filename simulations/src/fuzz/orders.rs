@@ -281,7 +281,7 @@ fn about_a_service(view: &ClusterView, names: u32, rng: &mut ChaCha8Rng) -> (Ord
         Some((service, version)) => Order::UpdateService {
             service,
             version,
-            spec_json: Some(spec_json).filter(|_| !goes_back),
+            spec_json: (!goes_back).then_some(spec_json),
         },
     };
     (order, Key::of(kind::SERVICE, name))

@@ -342,8 +342,8 @@ fn an_evicted_member_returns_with_its_own_writes_and_brings_nothing_removed_back
         world.runs_exactly("unseen", 1) && world.registries_agree()
     }));
     assert!(world.runs_exactly("removed", 0));
-    for index in 0..3 {
-        let view = world.machines[index].peer.as_mut().unwrap().view();
+    for (index, machine) in world.machines[..3].iter_mut().enumerate() {
+        let view = machine.peer.as_mut().unwrap().view();
         let names: Vec<_> = view
             .services
             .values()

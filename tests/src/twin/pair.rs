@@ -220,10 +220,6 @@ impl<'a> Pair<'a> {
         outcome
     }
 
-    #[expect(
-        clippy::print_stderr,
-        reason = "a lab takes minutes, so it shows its progress"
-    )]
     fn tell(&self, outcome: &Outcome, began: Instant) {
         let faults = String::from_iter(outcome.faults().map(|one| format!("; {one}")));
         let [ours, theirs] = outcome.outages;

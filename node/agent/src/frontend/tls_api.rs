@@ -34,6 +34,7 @@ pub(crate) async fn serve(
     handle: AgentHandle,
     stop: CancellationToken,
 ) {
+    #[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
     let provider = Arc::new(crypto::ring::default_provider());
     let own = OwnCertificates {
         secret,

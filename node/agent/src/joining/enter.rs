@@ -167,7 +167,7 @@ fn joined(token: &JoinToken, answer: &JoinAnswer, welcome: Welcome) -> KnownClus
 pub(crate) async fn refuse(
     orders: &mut mpsc::Receiver<AgentRequest>,
     leavers: &mut mpsc::Receiver<LeaveRequest>,
-) -> std::convert::Infallible {
+) -> ! {
     loop {
         // The caller may be gone.
         tokio::select! {
@@ -179,7 +179,7 @@ pub(crate) async fn refuse(
                 let _ = request.reply.send(Err("This node is not part of a swarm".to_owned()));
             }
             // Nobody can ask any more.
-            else => return std::future::pending().await,
+            else => std::future::pending().await,
         }
     }
 }

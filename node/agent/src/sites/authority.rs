@@ -188,6 +188,7 @@ mod tests {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from(authority.certificate);
         roots.add(root).unwrap();
+        #[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
         let provider = Arc::new(ring::default_provider());
         let device = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let device = device.build().unwrap();

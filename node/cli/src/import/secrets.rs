@@ -11,7 +11,7 @@ use bollard::{
     container::LogOutput,
     exec::StartExecResults,
     models::ExecConfig,
-    query_parameters::{CreateImageOptionsBuilder, RemoveImageOptionsBuilder},
+    query_parameters::{CreateImageOptionsBuilder, InspectImageOptions, RemoveImageOptionsBuilder},
 };
 use futures_util::TryStreamExt;
 use serde_json::{Value, json};
@@ -95,7 +95,11 @@ async fn through_task(
     );
     let files = secrets.iter().map(|one| json!({"SecretID": one.id, "SecretName": one.spec.name, "File": {"Name": one.id, "UID": "0", "GID": "0", "Mode": 0o400}}));
     // The Swarm would try to pull a name.
-    let image = docker.inspect_image(READER).await.map_err(failure)?.id;
+    let image = docker
+        .inspect_image(READER, None::<InspectImageOptions>)
+        .await
+        .map_err(failure)?
+        .id;
     let container = json!({"Image": image, "Command": ["/bin/sleep", LIFE], "StopGracePeriod": 1, "Mounts": Value::from_iter(mounts), "Secrets": Value::from_iter(files)});
     let task = json!({"ContainerSpec": container, "RestartPolicy": {"Condition": "none"}, "Placement": {"Constraints": [format!("node.id=={}", swarm.this_node)]}});
     let created = swarm

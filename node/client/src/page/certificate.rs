@@ -13,7 +13,7 @@ use tokio_rustls::{
     TlsAcceptor,
     rustls::{
         ServerConfig,
-        crypto::ring,
+        crypto::{CryptoProvider, ring},
         pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
         server::{ClientHello, ResolvesServerCert},
         sign::CertifiedKey,
@@ -47,9 +47,14 @@ impl ResolvesServerCert for Certificate {
     }
 }
 
+#[expect(deprecated, reason = "see `aws-lc-sys` in deny.toml")]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 impl Certificate {
     pub(super) fn acceptor(self: Arc<Self>) -> Result<TlsAcceptor, String> {
-        let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions();
         Ok(Arc::new(
             builder
@@ -131,10 +136,5 @@ pub(super) fn own(names: &AllowedHosts, folder: Option<&Path>) -> Result<Certifi
 fn parse(certificate: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, Box<dyn Error>> {
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>()?;
     chain.first().ok_or("there is no certificate")?;
-    Ok(CertifiedKey::from_der(
-        chain,
-        PrivateKeyDer::from_pem_slice(key)?,
-        &ring::default_provider(),
-    )?
-    .into())
+    Ok(CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(key)?, &provider())?.into())
 }

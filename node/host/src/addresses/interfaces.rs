@@ -3,15 +3,18 @@
 //! `getifaddrs` is not enough: it reports neither the kind of an interface nor changes. `/sys` shows the interfaces of
 //! the network namespace in which it was mounted, which may not be the agent's.
 
-use std::{collections::BTreeMap, io, net::IpAddr};
+use std::{collections::BTreeMap, io, net::IpAddr, time::Duration};
 
-use futures_util::TryStreamExt;
+use futures_util::{Stream, TryStreamExt};
 use ipnet::IpNet;
 use netlink_packet_route::{
     address::{AddressAttribute, AddressHeaderFlags, AddressMessage},
     link::{InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkMessage},
 };
 use rtnetlink::Handle;
+
+const DUMPS_MAX: usize = 100;
+const DUMP_AGAIN_AFTER: Duration = Duration::from_millis(20);
 
 /// The kind of an interface. It says whether other machines may be behind it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,21 +59,8 @@ pub(super) fn needs_interface(ip: &IpAddr) -> bool {
 
 /// Reads all interfaces that are up, with their addresses.
 pub(super) async fn list(kernel: &Handle) -> io::Result<Interfaces> {
-    let failed = |error: rtnetlink::Error| io::Error::other(error.to_string());
-    let links: Vec<LinkMessage> = kernel
-        .link()
-        .get()
-        .execute()
-        .try_collect()
-        .await
-        .map_err(failed)?;
-    let addresses: Vec<AddressMessage> = kernel
-        .address()
-        .get()
-        .execute()
-        .try_collect()
-        .await
-        .map_err(failed)?;
+    let links = whole(|| kernel.link().dump().execute()).await?;
+    let addresses = whole(|| kernel.address().dump().execute()).await?;
     let up = links
         .iter()
         .filter(|link| link.header.flags.contains(LinkFlags::Up));
@@ -92,13 +82,28 @@ pub(super) async fn list(kernel: &Handle) -> io::Result<Interfaces> {
     Ok(found)
 }
 
+/// All items of a dump. The kernel interrupts a dump if its table changes meanwhile, as when a container starts.
+async fn whole<T, S>(dump: impl Fn() -> S) -> io::Result<Vec<T>>
+where
+    S: Stream<Item = Result<T, rtnetlink::Error>>,
+{
+    for _ in 1..DUMPS_MAX {
+        if let Ok(all) = dump().try_collect().await {
+            return Ok(all);
+        }
+        // A socket takes no further dump until the rest of this one has been read.
+        tokio::time::sleep(DUMP_AGAIN_AFTER).await;
+    }
+    dump().try_collect().await.map_err(io::Error::other)
+}
+
 fn interface(link: &LinkMessage) -> Interface {
     let (mut interface, flags) = (Interface::default(), link.header.flags);
     for attribute in &link.attributes {
         match attribute {
             LinkAttribute::IfName(name) => interface.name.clone_from(name),
             LinkAttribute::Address(mac)
-                if flags.contains(LinkFlags::LowerUp) && !flags.contains(LinkFlags::Noarp) =>
+                if flags.contains(LinkFlags::LowerUp) && !flags.contains(LinkFlags::NoArp) =>
             {
                 interface.mac = mac[..].try_into().ok()
             }
@@ -161,4 +166,24 @@ fn own_address(message: &AddressMessage) -> Option<IpAddr> {
             _ => None,
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use futures_util::stream;
+    use rtnetlink::Error::IncompleteDump;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_interrupted_dump_is_repeated_and_its_items_are_dropped() {
+        let dumps = Cell::new(0);
+        let dump = || match dumps.replace(dumps.get() + 1) {
+            0 | 1 => stream::iter([Ok("old"), Err(IncompleteDump)]),
+            _ => stream::iter([Ok("lo"), Ok("eth0")]),
+        };
+        assert_eq!(whole(dump).await.unwrap(), ["lo", "eth0"]);
+    }
 }

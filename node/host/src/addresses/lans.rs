@@ -3,8 +3,8 @@
 use std::{io, net::IpAddr, time::Duration};
 
 use ipnet::IpNet;
-use netlink_packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
-use rtnetlink::{AddressAddRequest, Handle};
+use netlink_packet_route::address::AddressFlags;
+use rtnetlink::{AddressMessageBuilder, Handle};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -140,39 +140,31 @@ impl Lans {
             .any(|one| one.mac == Some(mac))
     }
 
-    fn request(&self, lan: &Lan, address: IpAddr) -> AddressAddRequest {
-        let mut request =
-            self.kernel
-                .address()
-                .add(lan.index, address, IpNet::from(address).prefix_len());
-        // The library would make the address its own broadcast address.
-        request
-            .message_mut()
-            .attributes
-            .retain(|one| !matches!(one, AddressAttribute::Broadcast(_)));
-        request
-    }
-
     /// Gives an interface an address, which the kernel drops after this time.
     ///
     /// # Errors
     /// If the kernel refuses.
     pub async fn hold(&self, lan: &Lan, address: IpAddr, lifetime: Duration) -> io::Result<()> {
-        let (mut request, mut times) = (self.request(lan, address).replace(), CacheInfo::default());
-        times.ifa_valid = lifetime.as_secs().try_into().map_err(io::Error::other)?;
-        request.message_mut().attributes.extend([
-            AddressAttribute::CacheInfo(times),
-            AddressAttribute::Flags(AddressFlags::Nodad | AddressFlags::Noprefixroute),
-        ]);
+        let seconds = lifetime.as_secs().try_into().map_err(io::Error::other)?;
+        let message = message_about(lan, address)
+            .lifetimes(0, seconds)
+            .flags(AddressFlags::NoDad | AddressFlags::NoPrefixRoute);
+        let request = self.kernel.address().replace(message.build());
         request.execute().await.map_err(io::Error::other)
     }
 
     /// Takes the address from the interface.
     pub async fn release(&self, lan: &Lan, address: IpAddr) {
-        let message = self.request(lan, address).message_mut().clone();
+        let message = message_about(lan, address).build();
         // After an error, the address is gone already, or will expire.
         let _ = self.kernel.address().del(message).execute().await;
     }
+}
+
+fn message_about(lan: &Lan, address: IpAddr) -> AddressMessageBuilder<IpAddr> {
+    AddressMessageBuilder::<IpAddr>::new()
+        .ifindex(lan.index)
+        .address(address, IpNet::from(address).prefix_len())
 }
 
 /// Whether answers would leave by another card of this LAN, whose cable is out. The kernel keeps using the routes of such a card.

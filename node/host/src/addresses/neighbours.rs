@@ -174,8 +174,8 @@ fn icmp(mac: Mac, source: Ipv6Addr, group: Ipv6Addr, parts: &[&[u8]]) -> Vec<u8>
         &message,
     ]
     .concat();
-    let sum = summed.chunks_exact(2).fold(0_u16, |sum, pair| {
-        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes([pair[0], pair[1]]));
+    let sum = summed.as_chunks().0.iter().fold(0_u16, |sum, pair| {
+        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes(*pair));
         sum + u16::from(carry)
     });
     message[2..4].copy_from_slice(&(!sum).to_be_bytes());

@@ -122,10 +122,10 @@ impl Kernel {
         tokio::spawn(connection);
         Ok(Self {
             handle,
-            news: Box::new(news.filter_map(|(message, _)| {
-let is_renewal = matches!(&message.payload, NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewAddress(new)) if interfaces::is_floating(new));
-std::future::ready((!is_renewal).then_some(()))
-})),
+            news: Box::new(news.filter_map(|item| {
+                let is_renewal = item.is_ok_and(|(message, _)| renews_floating(&message.payload));
+                std::future::ready((!is_renewal).then_some(()))
+            })),
         })
     }
 
@@ -141,6 +141,13 @@ std::future::ready((!is_renewal).then_some(()))
         let _ = timeout(SETTLED_AT_LAST, settled).await;
         is_open
     }
+}
+
+fn renews_floating(payload: &NetlinkPayload<RouteNetlinkMessage>) -> bool {
+    let NetlinkPayload::InnerMessage(RouteNetlinkMessage::NewAddress(new)) = payload else {
+        return false;
+    };
+    interfaces::is_floating(new)
 }
 
 struct Watcher {

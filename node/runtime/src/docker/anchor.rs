@@ -137,7 +137,8 @@ impl Anchor<'_> {
         }
         fs::create_dir_all(self.0)?;
         remove(&spent)?;
-        let replaced = Some(replaced_beside(folder)?).filter(|_| folder.exists());
+        let beside = replaced_beside(folder)?;
+        let replaced = folder.exists().then_some(beside);
         if let Some(replaced) = &replaced {
             rename(folder, replaced)?;
         }

@@ -99,7 +99,7 @@ fn fill_in(launch: &Assignment, architecture: &str) -> Result<ServiceSpec, BadTe
         let options = mount.volume_options.iter_mut();
         let labels = options.flat_map(|options| options.labels.values_mut());
         let source =
-            Some(&mut mount.source).filter(|_| has_templates || mount.kind == MountType::Volume);
+            (has_templates || mount.kind == MountType::Volume).then_some(&mut mount.source);
         labels
             .chain([&mut mount.target])
             .filter(|_| has_templates)

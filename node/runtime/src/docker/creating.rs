@@ -430,7 +430,10 @@ impl Watcher {
             let options = None::<StartContainerOptions>;
             let start = docker.start_container(container, options);
             match self.check_rivals(docker).await {
-                Ok(()) => start.await.map_err(|error| EngineError::of(&error)),
+                Ok(()) => start
+                    .await
+                    .map(drop)
+                    .map_err(|error| EngineError::of(&error)),
                 refused => refused,
             }
         };

@@ -104,8 +104,6 @@ impl Engine {
         let docker = docker.map_err(|error| self.reason_of(&error))?;
         let docker = self.answer(limit, docker.negotiate_version()).await?;
         let version = docker.client_version();
-        let docker = docker
-            .with_request_modifier(move |request| super::requests::corrected(request, version));
         let info = self.answer(limit, docker.info()).await?;
         let engine_version = self.answer(limit, docker.version()).await?;
         let socket = self.socket.clone();

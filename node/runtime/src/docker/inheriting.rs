@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, net::Ipv4Addr, path::PathBuf, sync::Arc};
 use bollard::{
     Docker,
     models::{ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum as Status},
+    query_parameters::InspectImageOptions,
 };
 use serde_json::json;
 use shoal_host::wall_time;
@@ -70,7 +71,11 @@ fn own_address(found: &ContainerInspectResponse, network: &LocalNetwork) -> Opti
 }
 
 async fn image_id(docker: &Docker, name: &str) -> Option<String> {
-    docker.inspect_image(name).await.ok()?.id
+    docker
+        .inspect_image(name, None::<InspectImageOptions>)
+        .await
+        .ok()?
+        .id
 }
 
 impl Watcher {

@@ -12,8 +12,8 @@ use bollard::{
     errors::Error,
     models::ImageInspect,
     query_parameters::{
-        EventsOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptions, RemoveImageOptions,
-        TagImageOptionsBuilder,
+        EventsOptionsBuilder, ExportImageOptions, ImportImageOptionsBuilder, InspectImageOptions,
+        ListImagesOptions, RemoveImageOptions, TagImageOptionsBuilder,
     },
 };
 use bytes::Bytes;
@@ -112,7 +112,10 @@ pub struct ImageContent {
 }
 
 async fn inspect(docker: &Docker, name: &str) -> Result<Option<ImageInspect>, Error> {
-    match docker.inspect_image(name).await {
+    match docker
+        .inspect_image(name, None::<InspectImageOptions>)
+        .await
+    {
         Err(error) if matches!(EngineError::of(&error), EngineError::NotFound(_)) => Ok(None),
         Err(error) => incomplete_images::describe(docker, error).await.map(Some),
         Ok(found) => Ok(Some(found)),
@@ -303,8 +306,11 @@ impl EngineImages {
         );
         let (sender, mut receiver) = tokio::sync::mpsc::channel(4);
         tokio::spawn(async move {
-            let mut bytes =
-                std::pin::pin!(docker.export_image(&id).map_err(|error| refusal(&error)));
+            let mut bytes = std::pin::pin!(
+                docker
+                    .export_image(&id, None::<ExportImageOptions>)
+                    .map_err(|error| refusal(&error))
+            );
             while let Some(next) = bytes.try_next().await.transpose() {
                 if sender.send(next).await.is_err() {
                     return;

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use shoal_scheduler::task::TaskId;
 use tokio::{sync::mpsc, time::sleep};
 
-use super::{engine::Engine, error::EngineError, watchers::Shared};
+use super::{engine::Engine, error::EngineError, terminal_lines::by_line, watchers::Shared};
 use crate::{LogLine, LogLines, LogOptions, LogStream, NoLog, log_position::LogPosition};
 
 /// How many lines are read ahead for a slow client.
@@ -130,7 +130,7 @@ impl Reader {
         let mut last = VecDeque::new();
         let mut known = self.place.known();
         let asked = Some(engine_options(&options));
-        let mut output = std::pin::pin!(docker.logs(&self.container, asked));
+        let mut output = std::pin::pin!(by_line(docker.logs(&self.container, asked)));
         while let Some(piece) = output.next().await {
             let piece = match piece {
                 Ok(piece) => piece,

@@ -66,7 +66,6 @@ mod probing;
 mod pulling;
 mod quiet_tasks;
 mod ranges;
-mod requests;
 mod resolver_file;
 mod safe_filling;
 #[cfg(test)]
@@ -79,6 +78,7 @@ mod strays;
 mod superseded;
 mod taking_over;
 mod task_volumes;
+mod terminal_lines;
 #[cfg(test)]
 mod tests;
 mod timeouts;

@@ -86,7 +86,7 @@ pub(super) fn observe(
     };
     match status {
         Status::CREATED => Observed::Created,
-        Status::EXITED | Status::DEAD | Status::REMOVING | Status::EMPTY => {
+        Status::EXITED | Status::STOPPED | Status::DEAD | Status::REMOVING | Status::EMPTY => {
             Observed::Ended(end(state, health, memory))
         }
         Status::RUNNING | Status::PAUSED | Status::RESTARTING | Status::STOPPING => {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use bollard::{
     models::{ContainerCreateBody, HostConfig},
-    query_parameters::{CreateContainerOptions, ListContainersOptionsBuilder},
+    query_parameters::{CreateContainerOptions, InspectImageOptions, ListContainersOptionsBuilder},
 };
 use shoal_scheduler::spec::ServiceSpec;
 
@@ -22,7 +22,11 @@ impl EngineClient {
             return Ok(());
         }
         let (docker, empty) = (self.docker()?, ServiceSpec::SERVER_IMAGE);
-        if docker.inspect_image(empty).await.is_err() {
+        if docker
+            .inspect_image(empty, None::<InspectImageOptions>)
+            .await
+            .is_err()
+        {
             import_server_image(&docker)
                 .await
                 .map_err(|error| refusal(&error))?;

@@ -108,7 +108,6 @@ pub fn leave_agent() {
 
 /// Runs `shoal __task PATH`. If PATH is a folder, this process becomes the parent of the task in it. If it is a file,
 /// this process becomes the program that the file describes.
-#[must_use]
 pub fn shim_main(path: &Path) -> ExitCode {
     let open_files = std::env::var(environment::OPEN_FILES);
     if let Some(soft) = open_files.ok().and_then(|text| text.parse().ok()) {

@@ -44,8 +44,8 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
             mirror,
             header: &status.image.header,
         };
-        let term = Some(volumes.term())
-            .filter(|_| status.is_mounted && matches!(wanted, None | Some(Duty::Serve(_))));
+        let is_served = status.is_mounted && matches!(wanted, None | Some(Duty::Serve(_)));
+        let term = is_served.then_some(volumes.term());
         if std::mem::replace(&mut mounted_in, term) != term || term.is_none() {
             volumes.unmount_all().await;
         }

@@ -208,7 +208,7 @@ impl<'a> ReservedVolumes<'a> {
         results.extend(session.finish(round).await.into_iter().map(|(node, id)| {
             (
                 node,
-                id.map(|id| Some(format!("{name}/{}", id?)).filter(|_| is_new)),
+                id.map(|id| is_new.then_some(format!("{name}/{}", id?))),
             )
         }));
         Ok(results)

@@ -146,7 +146,7 @@ impl Mount {
                 format!("limit must be bytes per second, such as 500k, not {rate:?}")
             })?,
         };
-        Ok(Some(copies).filter(|_| count > 0))
+        Ok((count > 0).then_some(copies))
     }
 
     /// Checks the settings of the volume, as far as they don't depend on the service.

@@ -19,7 +19,9 @@ use bollard::{
 use futures_util::StreamExt;
 use shoal_scheduler::spec::ServiceSpec;
 
-use super::{EngineClient, error::EngineError, image_fit::NoImage, watchers::Shared};
+use super::{
+    EngineClient, error::EngineError, image_fit::NoImage, terminal_lines::by_line, watchers::Shared,
+};
 use crate::Assignment;
 
 /// The label of the containers and their network. Its value is the agent's name in labels.
@@ -149,10 +151,9 @@ impl Sandbox {
 
     /// Starts the container of a service, perhaps again.
     pub async fn start(&self, spec: &ServiceSpec) -> Result<(), SandboxError> {
-        Ok(self
-            .docker
-            .start_container(&self.container(&spec.name), None)
-            .await?)
+        let name = self.container(&spec.name);
+        self.docker.start_container(&name, None).await?;
+        Ok(())
     }
 
     /// How far the container of a service is.
@@ -178,12 +179,8 @@ impl Sandbox {
             .stdout(true)
             .stderr(true)
             .tail("10");
-        let lines: Vec<_> = self
-            .docker
-            .logs(&self.container(service), Some(options.build()))
-            .take(10)
-            .collect()
-            .await;
+        let log = (self.docker).logs(&self.container(service), Some(options.build()));
+        let lines: Vec<_> = by_line(log).take(10).collect().await;
         lines
             .into_iter()
             .flatten()

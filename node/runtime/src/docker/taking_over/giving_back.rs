@@ -18,7 +18,8 @@ use bollard::{
         Mount, MountType, MountVolumeOptions,
     },
     query_parameters::{
-        CreateContainerOptions, ListVolumesOptions, RemoveContainerOptions, RenameContainerOptions,
+        CreateContainerOptions, InspectImageOptions, ListVolumesOptions, RemoveContainerOptions,
+        RenameContainerOptions,
     },
 };
 use shoal_api_types::{
@@ -91,7 +92,9 @@ async fn give_back(docker: &Docker, project: &str, service: &LeavingService) -> 
         if volumes.is_empty() {
             continue;
         }
-        let image = docker.inspect_image(&service.image).await?;
+        let image = docker
+            .inspect_image(&service.image, None::<InspectImageOptions>)
+            .await?;
         let declared = image.config.and_then(|config| config.volumes);
         let body = placeholder(
             (project, service, number),

@@ -23,7 +23,7 @@ fn the_child_that_is_killed() {
     };
     let (mut store, opened) = Store::open(Path::new(&path), CLUSTER).unwrap();
     let (generation, counter) = opened.author;
-    for dot in counter + 1.. {
+    for dot in counter + 1..u64::MAX {
         let write = signed(&format!("{}", dot % 50), dot, (dot % 5_000) as usize);
         store.persist(&batch((generation, dot), &write)).unwrap();
         let mut out = std::io::stdout().lock();

@@ -192,7 +192,7 @@ impl Orphan {
             let trouble = format!("{me} can't restore a copy: {}", failure.reason);
             record_trouble(&known.desired, out, slot, Some(trouble));
             self.failed
-                .extend(Some(copy.record.snapshot).filter(|_| !failure.is_interruption));
+                .extend((!failure.is_interruption).then_some(copy.record.snapshot));
             self.leases.clear();
         }
         result.is_ok()
