@@ -8,7 +8,7 @@ use shoal_scheduler::{
     order::{Order, WriteConcern},
     peer::Peer,
 };
-use shoal_sim::{Outcome, World};
+use shoal_sim::{Outcome, World, links::Latency};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FORGET_AFTER: Duration = Duration::from_secs(900);
@@ -123,6 +123,31 @@ fn two_halves_that_evicted_each_other_merge_without_losing_anything() {
         world.run_for(FORGET_AFTER);
         assert_eq!([0, 1, 2, 3].map(|index| roster_size(&world, index)), [4; 4]);
     }
+}
+
+#[test]
+fn a_node_that_has_evicted_all_others_still_asks_them_before_it_starts_tasks() {
+    let mut world = cluster(2, 1);
+    create(&mut world, 0, "old");
+    world.run_for(SECOND * 10);
+    world.links.partition(&[0], &[1]);
+    world.run_for(FORGET_AFTER + SECOND * 300);
+    assert_eq!(roster_size(&world, 1), 1);
+    world.cut_power(1);
+    let view = world.machines[0].peer.as_mut().unwrap().view();
+    let service = view.services.values().next().unwrap().id;
+    let ticket = world.order_with(0, Order::RemoveService { service }, WriteConcern::Local);
+    let outcome = world.outcome(0, ticket);
+    assert!(matches!(outcome, Some(Outcome::Ordered(Ok(_)))));
+    assert!(world.run_until(SECOND * 60, |world| world.runs_exactly("old", 0)));
+    world.links.mend();
+    let latency = Latency::between(SECOND / 5, SECOND / 4);
+    world
+        .links
+        .change_all(|link| link.latency = latency.clone());
+    world.boot(1);
+    let starts = world.run_until(SECOND * 120, |world| !world.running_tasks("old").is_empty());
+    assert!(!starts && world.registries_agree());
 }
 
 #[test]

@@ -37,7 +37,9 @@ impl Knowledge {
     /// Updates whether this node has settled: it has synced, is alone, or has waited long enough for a sync. It then
     /// stays settled until it stops.
     pub(crate) fn note_settling(&mut self) {
-        let is_alone = self.desired.catalog.roster().len() == 1;
+        let catalog = &self.desired.catalog;
+        // An evicted member may be back, and know more.
+        let is_alone = catalog.roster().len() == 1 && catalog.evicted().is_empty();
         let has_waited = self.clock.now.monotonic >= self.life.boot_ends;
         if has_waited && !is_alone && !self.life.has_synced && !self.life.is_settled {
             tracing::info!(
