@@ -75,6 +75,8 @@ pub(super) struct Data {
     restored_at: BTreeMap<(usize, String), Duration>,
     /// When two machines last wrote to a volume out of each other's reach.
     unseen_at: BTreeMap<VolumeKey, Duration>,
+    /// When a removed box of a zone last wrote beside its heir, out of its reach.
+    given_up_at: Option<Duration>,
     /// When each machine last lost entries, or first ran after that.
     forgot_at: BTreeMap<usize, Duration>,
     /// The machines that have not run since.
@@ -254,8 +256,11 @@ impl Data {
         }
         // A lease also keeps a removed node from writing beside its heir.
         if is_second && task.spec.needs_lease() {
-            return is_given_up(world, last.machine, machine, &task.spec)
-                .then_some(Exemption::RemovedVoters);
+            // Once it is within reach, the removed box needs a moment to hear of that.
+            let is_recent = |at| world.now() < at + STOPPED_WITHIN;
+            return (self.given_up_at.is_some_and(is_recent)
+                && is_removed(last.machine) != is_removed(machine))
+            .then_some(Exemption::RemovedVoters);
         }
         if is_removed(machine) {
             return Some(Exemption::WriterRemoved);
@@ -436,6 +441,9 @@ impl Data {
         {
             self.replaced.push((volume.to_owned(), last));
             return Ok(());
+        }
+        if is_second && is_given_up(world, last.machine, machine, &task.spec) {
+            self.given_up_at = Some(world.now());
         }
         let excuse = self.excuse_for_loss(world, (machine, task), (&last, is_second), got_at);
         if matches!(excuse, Some(Exemption::HomeGone | Exemption::HomeAway))
