@@ -177,6 +177,46 @@ fn a_volume_that_has_left_the_mirror_follows_it_when_its_service_returns() {
 }
 
 #[test]
+fn a_volume_that_only_copies_have_does_not_join_the_mirror_empty() {
+    let files = |is_on| {
+        let mut spec = mirrored(is_on, 0);
+        spec["Name"] = json!("files");
+        let mount = &mut spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0];
+        mount["Source"] = json!("files");
+        mount["VolumeOptions"]["Labels"]["shoal.restore_after"] = json!("1h");
+        spec
+    };
+    for seed in 0..4 {
+        let mut world = with(&[DB], &[("every", "1h")], 5, seed);
+        deploy(&mut world, 0, &mirrored(false, 0));
+        let mut apart = files(false);
+        apart["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.hostname==n4"]);
+        let spec_json = apart.to_string();
+        ordered(&mut world, 0, Order::CreateService { spec_json });
+        world.run_for(SECOND * 120);
+        let node = world.machines[3].id();
+        // A node that knew of both orders would refuse the second, because the data is apart.
+        world.links.partition(&[4], &[0, 1, 2, 3]);
+        for (machine, spec) in [(0, mirrored(true, 0)), (4, files(true))] {
+            let order = update(&mut world, machine, &spec);
+            world.order(machine, order);
+        }
+        world.run_for(SECOND * 60);
+        world.cut_power(3);
+        world.links.mend();
+        world.run_for(SECOND * 60);
+        ordered(&mut world, 0, Order::RemoveNode { node, force: true });
+        let runs = world.run_until(SECOND * 300, |world| world.runs_exactly("files", 1));
+        assert!(!runs && places(&world) == [0], "seed {seed}");
+        let reason = view(&mut world, 0).pending[0].reason.clone();
+        assert!(
+            reason.contains("shoal recover shop"),
+            "seed {seed}: {reason}"
+        );
+    }
+}
+
+#[test]
 fn an_app_whose_home_dies_during_its_removal_can_start_again() {
     let mut world = with_mirror(3, 7);
     let before = writes(&world, 0);

@@ -62,10 +62,11 @@ impl App {
         let home = lead.and_then(|(_, home)| member(home));
 
         let here = mirrored.iter().filter(|(slot, _)| {
-            catalog
-                .home(slot)
-                .and_then(member)
-                .is_none_or(|node| Some(node) == home)
+            catalog.home(slot).is_none_or(|own| match member(own) {
+                Some(node) => Some(node) == home,
+                // Data that only copies have would join the image as an empty volume.
+                None => is_listed(own, record) || !copies::has_copies(desired, slot),
+            })
         });
         let of_group = copied
             .iter()
@@ -166,6 +167,10 @@ fn generations<'a>(homes: impl Iterator<Item = &'a VolumeHome>) -> BTreeMap<Stri
     all
 }
 
+fn is_listed(home: &VolumeHome, record: &Record) -> bool {
+    names_of(SLOT, home).any(|name| record.volumes.contains_key(&name))
+}
+
 /// The home that says where the image belongs. Data that is in the image comes first.
 fn leading_home<'a>(
     desired: &'a Desired,
@@ -173,14 +178,12 @@ fn leading_home<'a>(
     record: &Record,
 ) -> Option<(SlotKey, &'a VolumeHome)> {
     let catalog = &desired.catalog;
-    let is_listed =
-        |home: &VolumeHome| names_of(SLOT, home).any(|name| record.volumes.contains_key(&name));
     let homes = catalog.homes().filter(|(slot, home)| {
-        mirrored.contains_key(slot) || (is_listed(home) && !catalog.is_left(slot, home))
+        mirrored.contains_key(slot) || (is_listed(home, record) && !catalog.is_left(slot, home))
     });
     homes.max_by_key(|(slot, home)| {
         (
-            is_listed(home),
+            is_listed(home, record),
             mirrored.contains_key(slot),
             home.generation(),
             Reverse(*slot),
