@@ -93,7 +93,7 @@ fn a_key_without_an_effect_is_refused() {
             "rival.suspicion",
         ),
         (
-            of_system("lifeguard", "rival.blocking = true"),
+            of_system("lifeguard", "rival.blocking = true").replace("stall", "pause"),
             "rival.blocking",
         ),
         (
