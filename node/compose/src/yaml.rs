@@ -384,3 +384,17 @@ fn check_tag(at: At, tag: Option<&Tag>) -> Result<Option<MergeTag>, Failure> {
         _ => Ok(None),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_anchor_lasts_beyond_its_document_as_in_docker_compose() {
+        let mut report = Report::new(Default::default(), vec!["compose.yaml".to_owned()]);
+        let text = "x-base: &base {image: web}\n---\nservices: {b: *base}\n";
+        let documents = read(0, text, Dialect::Compose, &mut report).unwrap();
+        let service = documents[1].under(&["services", "b"]).unwrap();
+        assert_eq!(service.text_of("image"), "web");
+    }
+}
