@@ -6,6 +6,7 @@
 //! - In updates, the old task stops first by default, as in Swarm. An update that was ordered during the faults may
 //!   reach a node after their end.
 //! - The removal of a service may arrive late, too.
+//! - A shutdown that began during the faults may wait for successors for longer than a minute, and then ends without them.
 //! - Singletons stop if most voters are gone for good, and tasks with data while it moves. `undisturbed` judges these.
 
 use std::{
@@ -43,6 +44,8 @@ pub(super) struct KeptRunning {
     /// slot was removed.
     excused: BTreeSet<TaskId>,
     counts: BTreeMap<SlotKey, usize>,
+    /// The machines that were shutting down when the faults ended, each with its life.
+    shutting_down: BTreeMap<usize, u64>,
 }
 
 impl Checker for KeptRunning {
@@ -53,6 +56,9 @@ impl Checker for KeptRunning {
     fn heard(&mut self, world: &World, happening: &Happening) {
         if matches!(happening, Happening::Quiet) {
             self.since = Some(world.now() + AFTERMATH);
+            let machines = world.machines.iter().enumerate();
+            let stopping = machines.filter(|(_, one)| one.peer.iter().any(Peer::is_stopping));
+            self.shutting_down = stopping.map(|(index, one)| (index, one.life)).collect();
         }
     }
 
@@ -78,6 +84,7 @@ impl KeptRunning {
                 let to_a_liar = || is_hostile_slot(world, peer, &slot);
                 report.message.starts_with("replaced by an update")
                     || is_removed(peer, report)
+                    || self.shutting_down.get(&machine) == Some(&world.machines[machine].life)
                     || (is_yielded("its owner runs it now") && to_a_liar())
                     || (is_yielded("its successor is ready")
                         && (has_successor(world, machine, &slot) || to_a_liar()))
