@@ -87,7 +87,9 @@ impl World {
             };
             let target = &mut self.machines[to];
             if target.contents.get(name).is_some_and(|there| {
-                there.copy_of != contents.copy_of && there.origin != Origin::Mirrored
+                // A user's restore changes the age of the data, and a snapshot has saved files.
+                let is_saved = there.copy_of.is_some() && there.origin == Origin::Saved;
+                there.copy_of != contents.copy_of && there.origin != Origin::Mirrored && !is_saved
             }) {
                 return Err(CopyFailure::lasting(format!(
                     "volume {name} has other data"
