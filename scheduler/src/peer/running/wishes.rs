@@ -77,7 +77,7 @@ pub(super) fn wishes(
         .filter(|slot| must_leave(known, slot) || is_mirrored(slot))
     {
         if !covered.contains(slot)
-            && let Ok(group) = Group::of(desired, slot)
+            && let Ok(group) = Group::movable(desired, slot)
         {
             let (targets, obstacle) = match group.mirror_elsewhere(known) {
                 Some(node) => (vec![node], None),
@@ -117,7 +117,7 @@ fn ordered(desired: &Desired, slot: &SlotKey) -> Option<Wish> {
         && desired.catalog.member(&to).is_some();
     Some(Wish {
         slot: *slot,
-        group: Group::of(desired, slot).ok().filter(|_| is_valid)?,
+        group: Group::movable(desired, slot).ok().filter(|_| is_valid)?,
         order: order.id,
         rate_max: order.rate_max,
         targets: vec![to],

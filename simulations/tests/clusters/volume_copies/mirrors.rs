@@ -1,5 +1,7 @@
 //! Mirrored volumes go on with all writes, or wait.
 
+use shoal_scheduler::observed::MoveStage;
+
 use super::*;
 
 pub(super) fn mirrored(is_on: bool, version: u32) -> Value {
@@ -282,7 +284,19 @@ fn an_app_goes_on_if_its_home_is_demoted_while_the_mirror_is_turned_on_or_off() 
 }
 
 #[test]
-fn a_demoted_home_with_the_only_current_replica_goes_on_also_after_a_power_cut() {
+fn a_replica_takes_over_from_a_demoted_home_whose_task_is_slow_to_stop() {
+    let mut world = with_mirror(4, 3);
+    world.runtime.stop = SECOND * 8..=SECOND * 8;
+    let before = writes(&world, 0);
+    demote_home(&mut world);
+    let new = restored(&mut world, SECOND * 90);
+    assert!(writes(&world, new).starts_with(&before));
+    pass(&mut world, SECOND * 60);
+    assert_eq!(view(&mut world, 1).warnings, [""; 0]);
+}
+
+/// The other replicas have fallen behind, and would need an hour to catch up.
+fn with_one_current_replica() -> World {
     let mut world = with_mirror(4, 3);
     world.runtime.copy = SECOND * 3_600..=SECOND * 3_600;
     for machine in 1..4 {
@@ -291,6 +305,26 @@ fn a_demoted_home_with_the_only_current_replica_goes_on_also_after_a_power_cut()
         pass(&mut world, SECOND * 30);
     }
     assert_warns(&mut world, 1, "writes are on one disk only");
+    world
+}
+
+#[test]
+fn a_demoted_home_gives_up_a_move_of_its_mirror() {
+    let mut world = with_one_current_replica();
+    let order = crate::volume_moves::move_to(&mut world, 1, Some(2));
+    ordered(&mut world, 1, order);
+    pass(&mut world, SECOND * 10);
+    demote_home(&mut world);
+    pass(&mut world, SECOND * 60);
+    let peer = world.machines[0].peer.as_ref().unwrap();
+    let stages = Vec::from_iter(peer.moves().into_iter().map(|one| one.report.stage));
+    assert!(!stages.contains(&MoveStage::Copying), "{stages:?}");
+    assert_eq!(places(&world), [0]);
+}
+
+#[test]
+fn a_demoted_home_with_the_only_current_replica_goes_on_also_after_a_power_cut() {
+    let mut world = with_one_current_replica();
     let before = writes(&world, 0);
     demote_home(&mut world);
     for _ in 0..2 {

@@ -116,22 +116,23 @@ fn home_of<'a>(desired: &'a Desired, slot: &SlotKey) -> Result<(&'a VolumeHome, 
 }
 
 impl Group {
-    /// The group of a slot, if its home may hand data over.
+    /// The group of a slot, if its data can leave its home.
     ///
     /// # Errors
-    /// Why the slot's data can't move, for users.
+    /// Why it can't, for users.
     pub(in crate::peer) fn of(desired: &Desired, slot: &SlotKey) -> Result<Self, String> {
-        let (_, from) = home_of(desired, slot)?;
+        let service = desired.catalog.services().get(&slot.0);
         // A replica takes over without the help of the home.
-        let is_mirrored = || {
-            desired
-                .catalog
-                .services()
-                .get(&slot.0)
-                .is_some_and(|one| one.spec.mirror().is_some())
-        };
+        match service.is_some_and(|one| one.spec.mirror().is_some()) {
+            true => Self::on_any_node(desired, slot),
+            false => Self::movable(desired, slot),
+        }
+    }
+
+    /// The same, if its home may hand the data over.
+    pub(in crate::peer) fn movable(desired: &Desired, slot: &SlotKey) -> Result<Self, String> {
+        let (_, from) = home_of(desired, slot)?;
         if desired.registry.trust().is_demoted(&from)
-            && !is_mirrored()
             && !desired.catalog.per_zone().contains(&slot.0)
         {
             let node = desired.name_for_people(&from);

@@ -67,7 +67,7 @@ pub(in crate::peer::orders) fn draft_move(
     rate_max: u64,
 ) -> Result<Draft, OrderError> {
     let (desired, name) = (&known.desired, slot_for_people(&known.desired, &slot));
-    let group = Group::of(desired, &slot).map_err(OrderError::Volume)?;
+    let group = Group::movable(desired, &slot).map_err(OrderError::Volume)?;
     let mut writes = without_orders(desired, &group.homes);
     let Some(to) = to else {
         return match writes.is_empty() {
@@ -240,7 +240,7 @@ pub(in crate::peer) fn reason_for_pending(
 pub(in crate::peer) fn movable_from(known: &Knowledge, node: NodeId) -> BTreeSet<SlotKey> {
     let desired = &known.desired;
     let movable = known.placing.plan.slots_of(node).filter(|slot| {
-        let group = Group::of(desired, slot);
+        let group = Group::movable(desired, slot);
         group.is_ok_and(|group| !group.targets(desired, &known.placing, slot).0.is_empty())
     });
     movable.collect()

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// `target`: the node to which the data is moving. A current replica stays even if it seems dead: only the primary knows
-/// whether it answers.
+/// whether it answers. A demoted primary keeps those that it has while its tasks stop, so that one of them can take over.
 pub(super) fn choose(
     known: &Knowledge,
     image: &str,
@@ -29,11 +29,11 @@ pub(super) fn choose(
         .unwrap_or_default();
     let mut nodes = Vec::from_iter(desired.catalog.roster().keys().copied().filter(|node| {
         *node != known.me()
-            && !desired.is_demoted()
             && !desired.registry.trust().is_demoted(node)
             && !desired.is_distant(node)
             && known.nodes.phase_of(&known.clock, node) != Phase::Leaving
-            && (current.contains(node) || known.nodes.presence.is_alive(node))
+            && (current.contains(node)
+                || (known.nodes.presence.is_alive(node) && !desired.is_demoted()))
     }));
     nodes.sort_by_cached_key(|node| {
         let is_willing = status.refusals.iter().all(|(other, _)| other != node);
