@@ -1,6 +1,7 @@
 //! Volumes with copies on other machines, which are restored when their machine is gone.
 
 mod breaks;
+mod former_keepers;
 mod mirrors;
 mod operations;
 mod outages;

@@ -19,7 +19,7 @@ use crate::{
     reconcile::SlotKey,
     registry::{Key, kind},
     spec::{Copies, ServiceSpec},
-    volume::{self, CopyRecord, CopyTopic, SERVICE_LABEL, SavedVolume, SnapshotJob, SnapshotWork},
+    volume::{self, CopyEntry, CopyRecord, SERVICE_LABEL, SavedVolume, SnapshotJob, SnapshotWork},
 };
 
 /// A time of the wall clock, as the registry has it.
@@ -53,15 +53,27 @@ pub(in crate::peer) fn first_used_at(desired: &Desired, slot: &SlotKey) -> u64 {
     first.unwrap_or(0)
 }
 
-/// The copies of the data that a slot has now, the newest first, each with its keeper.
+/// The copies of the data that a slot has now, the newest first, each with its keeper. Those of former keepers count only
+/// if no member has another one: they may be a day old, so an app rather waits for a keeper that is down.
 pub(in crate::peer) fn copies_of<'a>(
     desired: &'a Desired,
     slot: &SlotKey,
 ) -> Vec<(NodeId, &'a CopyRecord)> {
+    let kept = recorded(desired, slot, CopyEntry::Kept);
+    match kept.is_empty() {
+        true => recorded(desired, slot, CopyEntry::Former),
+        false => kept,
+    }
+}
+
+/// The members' entries of one kind about the data that a slot has now, the newest first.
+pub(in crate::peer) fn recorded<'a>(
+    desired: &'a Desired,
+    slot: &SlotKey,
+    entry: CopyEntry,
+) -> Vec<(NodeId, &'a CopyRecord)> {
     let (catalog, data) = (&desired.catalog, first_used_at(desired, slot));
-    let kept = catalog
-        .copies()
-        .of(&catalog.data_slot(slot), CopyTopic::Kept);
+    let kept = catalog.copies().of(&catalog.data_slot(slot), entry);
     let kept =
         kept.filter(|(node, one)| one.first_used_at == data && catalog.member(node).is_some());
     let restore = catalog.home(slot).and_then(|home| home.restore.as_ref());

@@ -10,6 +10,7 @@
 //!
 //! Nothing here deletes data, and no rule compares the clocks of two nodes.
 
+mod former;
 mod health;
 mod restoring;
 mod round;
@@ -33,7 +34,7 @@ use crate::{
     reconcile::SlotKey,
     recovery::{BOOT_TIME, DiskFault, Finding, OtherWriter},
     task::ServiceId,
-    volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult},
+    volume::{CopyEntry, CopyRecord, SnapshotJob, SnapshotResult},
 };
 
 /// The maximum number of other writers that a node reports.
@@ -273,7 +274,7 @@ fn record(
     desired: &Desired,
     out: &mut Outbox,
     slot: &SlotKey,
-    (node, topic): (NodeId, CopyTopic),
+    (node, topic): (NodeId, CopyEntry),
     record: Option<&CopyRecord>,
 ) {
     let key = copy_key(&desired.catalog.data_slot(slot), node, topic);
@@ -282,11 +283,11 @@ fn record(
 
 /// Tells all nodes what has failed on this node. `None`: nothing has.
 fn record_trouble(desired: &Desired, out: &mut Outbox, slot: &SlotKey, trouble: Option<String>) {
-    let about = (desired.me(), CopyTopic::Trouble);
+    let about = (desired.me(), CopyEntry::Trouble);
     let mut held = desired
         .catalog
         .copies()
-        .of(&desired.catalog.data_slot(slot), CopyTopic::Trouble);
+        .of(&desired.catalog.data_slot(slot), CopyEntry::Trouble);
     let is_known =
         held.any(|(node, one)| node == desired.me() && Some(&one.trouble) == trouble.as_ref());
     if let Some(trouble) = trouble.as_ref().filter(|_| !is_known) {
@@ -304,7 +305,7 @@ fn record_set_aside(known: &Knowledge, out: &mut Outbox, slot: &SlotKey, snapsho
     let catalog = &known.desired.catalog;
     let mut recorded = catalog
         .copies()
-        .of(&catalog.data_slot(slot), CopyTopic::SetAside);
+        .of(&catalog.data_slot(slot), CopyEntry::SetAside);
     if recorded.any(|(_, record)| record.snapshot == snapshot) {
         return;
     }
@@ -318,7 +319,7 @@ fn record_set_aside(known: &Knowledge, out: &mut Outbox, slot: &SlotKey, snapsho
         &known.desired,
         out,
         slot,
-        (known.me(), CopyTopic::SetAside),
+        (known.me(), CopyEntry::SetAside),
         Some(&aside),
     );
 }
