@@ -12,17 +12,6 @@ use crate::{
     registry::{JoinTerms, Registry, SignedBytes},
 };
 
-/// Some of the things that an entry of kind `volume-copy` can be about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CopyTopic {
-    /// The newest snapshot that a node keeps for the slot.
-    Kept,
-    /// The data that a node had when a restore replaced it.
-    SetAside,
-    /// Why a node can't make or restore a copy.
-    Trouble,
-}
-
 /// Some of the questions to a peer. Each has the same bytes as the [`Query`] of its name.
 #[deprecated(note = "use `Query`")]
 #[derive(Clone, Debug)]

@@ -12,11 +12,9 @@ mod writers;
 
 use std::collections::BTreeSet;
 
-pub use crate::compat::CopyTopic;
-pub(crate) use copies::CopyEntry;
 pub use copies::{
-    CopyRecord, KEY_LABEL, SCHEDULE_LABEL, SavedVolume, SnapshotJob, SnapshotResult, SnapshotWork,
-    saved_volumes, short_id,
+    CopyRecord, CopyTopic, KEY_LABEL, SCHEDULE_LABEL, SavedVolume, SnapshotJob, SnapshotResult,
+    SnapshotWork, saved_volumes, short_id,
 };
 pub use moves::{CopyFailure, CopyNews, KnownMove, MOVING, MovedVolume};
 use shoal_membership::NodeId;

@@ -98,6 +98,8 @@ exemptions! {
     Cancel = "person-cancels-operation",
     /// A person has restored a copy of data whose machine was removed, in a cluster that is too small to do so by itself.
     Recovery = "person-recovers",
+    /// A person has started an app without its data, because the machines with it and with all its copies were removed.
+    EmptyStart = "person-starts-empty",
 }
 
 /// One fault that hits a healthy cluster, and lasts.

@@ -228,6 +228,14 @@ impl Situation {
         self.is_readable() || self.replicas.as_ref().is_some_and(|all| all.is_one_up)
     }
 
+    /// Whether the home and all nodes with copies were removed. Only a user can go on then.
+    pub(crate) fn has_lost_all(&self) -> bool {
+        self.home == Home::Removed
+            && self.copy.is_none()
+            && self.absent_keepers.is_empty()
+            && (self.replicas.as_ref()).is_none_or(|all| !all.is_one_up && all.absent.is_empty())
+    }
+
     fn has_last_copy(&self) -> bool {
         self.copy.as_ref().is_some_and(|copy| copy.is_last)
     }

@@ -101,6 +101,9 @@ impl Situation {
                 format!("{why}. Solve that, or start {home}. Shoal tries again each minute")
             }
             Step::Restore => format!("another machine is restoring {copy}"),
+            Step::Blocked(Obstacle::NoCopy) if self.has_lost_all() => {
+                "so were the machines with its copies. Restore a backup, or an older snapshot: see shoal snapshot ls".to_owned()
+            }
             Step::Blocked(Obstacle::NoCopy) if self.absent_keepers.is_empty() => {
                 format!("no machine that is up has a copy. Start {home}, or restore a backup")
             }

@@ -68,7 +68,7 @@ pub mod kind {
     /// the move is over. Name: as for a volume home, without a node.
     pub const VOLUME_MOVE: &str = "volume-move";
     /// A snapshot of a slot's volumes on a node, or why there is none. Name: as for a volume home, a dot, the id of the
-    /// node, a dot, and one of the words `kept`, `former`, `aside` and `trouble`.
+    /// node, a dot, and a word: see [`CopyTopic`](crate::volume::CopyTopic).
     pub const VOLUME_COPY: &str = "volume-copy";
     /// What a manager has found out about copies and backups, for users. No decision depends on it. Name: the node's id.
     pub const DATA_REPORT: &str = "data-report";

@@ -19,25 +19,22 @@ pub const SCHEDULE_LABEL: &str = "shoal.backups-by";
 
 /// What an entry of kind `volume-copy` is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CopyEntry {
+pub enum CopyTopic {
     /// The newest snapshot that a node keeps for the slot.
     Kept,
-    /// The last snapshot of a node that gets no further ones. Older versions skip these entries.
-    Former,
     /// The data that a node had when a restore replaced it.
     SetAside,
     /// Why a node can't make or restore a copy.
     Trouble,
 }
 
-impl CopyEntry {
-    pub(crate) const ALL: [Self; 4] = [Self::Kept, Self::Former, Self::SetAside, Self::Trouble];
+impl CopyTopic {
+    pub(crate) const ALL: [Self; 3] = [Self::Kept, Self::SetAside, Self::Trouble];
 
     /// The last part of the entry's name.
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::Kept => "kept",
-            Self::Former => "former",
             Self::SetAside => "aside",
             Self::Trouble => "trouble",
         }

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use shoal_scheduler::order::Order;
+use shoal_scheduler::{
+    order::{Command, Order, WriteConcern},
+    view::CopiesView,
+};
 
 use super::{
     Feature, Run,
@@ -68,6 +71,7 @@ impl Run<'_> {
         else {
             return;
         };
+        start_without_lost_data(world, by);
         // An evicted node is still a member.
         let is_member = |node: &_| {
             let mut trusts = world.machines[by]
@@ -82,6 +86,50 @@ impl Run<'_> {
             tracing::info!(%node, "a person removes a node whose machine was wiped");
             world.audit.exempts(Exemption::Removal, true);
             world.order(by, Order::RemoveNode { node, force: true });
+        }
+    }
+}
+
+/// Releases the slots that wait for data whose machine was removed, and of which no member has a copy or a replica.
+fn start_without_lost_data(world: &mut World, by: usize) {
+    for zone in world.running_by_zone() {
+        let Some(peer) = &mut world.machines[zone[0]].peer else {
+            continue;
+        };
+        let (view, overview) = (peer.view(), peer.data_overview());
+        let trust = peer.registry().trust();
+        let is_lost = |copies: &&CopiesView| {
+            let is_own = |service| service == copies.service;
+            let mut all = overview.copied.iter();
+            copies.kept.is_empty()
+                && copies.home.is_some_and(|home| trust.is_revoked(&home))
+                && view.homes.get(&(copies.service, copies.slot)) == copies.home.as_ref()
+                && view.pending.iter().any(|one| is_own(one.service))
+                && all.any(|data| {
+                    data.services.iter().copied().any(is_own)
+                        && data.mirror.iter().all(|one| one.replicas.is_empty())
+                })
+        };
+        for lost in Vec::from_iter(view.copies.iter().filter(is_lost)) {
+            let spec = &view.services[&lost.service].spec;
+            tracing::info!(
+                service = spec.name,
+                "a person starts a service without its lost data"
+            );
+            world.audit.exempts(Exemption::EmptyStart, true);
+            let (now, mounts) = (world.now(), spec.container().mounts.iter());
+            let chosen = mounts.map(|mount| (mount.source.clone(), Vec::new(), now));
+            world.audit.chosen.extend(chosen);
+            let order = Order::ReleaseVolume {
+                service: lost.service,
+                slot: lost.slot,
+                force: false,
+            };
+            let command = match spec.is_per_zone() {
+                true => Command::InZone(view.zone_of(view.this_node).to_owned(), order),
+                false => order.into(),
+            };
+            world.command(by, command, WriteConcern::One);
         }
     }
 }

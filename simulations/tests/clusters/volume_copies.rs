@@ -1,7 +1,6 @@
 //! Volumes with copies on other machines, which are restored when their machine is gone.
 
 mod breaks;
-mod former_keepers;
 mod mirrors;
 mod operations;
 mod outages;
@@ -299,6 +298,38 @@ fn after_the_removal_of_its_machine_a_slot_without_any_copy_starts_elsewhere() {
         Order::RemoveNode { node, force: true },
     );
     assert!(until(&mut world, SECOND * 60, |world| world.runs_exactly(DB, 1)));
+}
+
+/// The machine that has had the copies before still has an older snapshot.
+#[test]
+fn a_slot_whose_machine_and_copies_were_removed_starts_empty_only_if_a_user_says_so() {
+    let mut world = with(&[DB], &[("copies", "1")], 5, 1);
+    let keeper = |world: &mut World| {
+        let node = copies(world, 0).kept[0].node;
+        let mut machines = world.machines.iter();
+        machines.position(|one| one.id() == node).unwrap()
+    };
+    let former = keeper(&mut world);
+    world.cut_power(former);
+    pass(&mut world, SECOND * 60);
+    world.boot(former);
+    pass(&mut world, SECOND * 60);
+    let lost = [keeper(&mut world), 0];
+    lost.into_iter().for_each(|one| world.cut_power(one));
+    for node in lost.map(|one| world.machines[one].id()) {
+        ordered(&mut world, former, Order::RemoveNode { node, force: true });
+    }
+    pass(&mut world, SECOND * 600);
+    let pending = view(&mut world, former).pending[0].clone();
+    assert!(places(&world).is_empty());
+    assert!(pending.reason.ends_with("shoal volume release db 1"));
+    let order = Order::ReleaseVolume {
+        service: pending.service,
+        slot: pending.slot,
+        force: false,
+    };
+    ordered(&mut world, former, order);
+    restored(&mut world, SECOND * 60);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use shoal_membership::NodeId;
 
-use super::volume::copies::{copies_of, has_copies};
+use super::volume::copies::{copies_of, has_copies, outwaits_removal};
 use crate::{
     peer::knowledge::{Desired, desired::files::File},
     registry::{Key, kind},
@@ -113,7 +113,8 @@ pub(super) fn data_held_by(desired: &Desired, node: &NodeId) -> Option<String> {
     let id = node.to_string();
     let homes = desired.catalog.homes();
     let held = homes.filter(|(_, home)| home.node == id);
-    let (copied, lost): (Vec<_>, Vec<_>) = held.partition(|(slot, _)| has_copies(desired, slot));
+    let (copied, lost): (Vec<_>, Vec<_>) =
+        held.partition(|(slot, _)| outwaits_removal(desired, slot));
     let [copied, lost] = [copied, lost].map(|homes| {
         let volumes: BTreeSet<String> = homes.iter().map(|(_, home)| home.volume.clone()).collect();
         list(volumes.into_iter().collect(), NAMES_MAX)

@@ -56,8 +56,7 @@ fn placement_homes(desired: &Desired) -> BTreeMap<SlotKey, placement::Home> {
                 })
                 .unwrap_or_default();
             let volume = home.volume.clone();
-            // If the node was removed, a slot with copies waits until one is restored.
-            let on_roster = known.is_some() || copies::has_copies(desired, &slot);
+            let on_roster = known.is_some() || copies::outwaits_removal(desired, &slot);
             Some((
                 slot,
                 placement::Home {

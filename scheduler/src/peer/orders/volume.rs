@@ -246,7 +246,7 @@ pub(in crate::peer) fn slot_for_people(desired: &Desired, slot: &SlotKey) -> Str
 }
 
 /// The removed service whose volumes a new service continues with, and a warning that says so. It had the same name
-/// and a volume of the same name, and a member has the data or a copy.
+/// and a volume of the same name, and a member has the data, or the data has had a copy.
 pub(super) fn data_left_for(
     desired: &Desired,
     placing: &Placing,
@@ -262,7 +262,7 @@ pub(super) fn data_left_for(
     let left = left_by(desired, &spec.name);
     let left = left.filter(|(slot, home)| {
         is_reachable(desired, home, &wanted)
-            || (is_wanted(home, &wanted) && !copies::copies_of(desired, slot).is_empty())
+            || (is_wanted(home, &wanted) && copies::had_copies(desired, slot))
     });
     let left: Vec<(&SlotKey, &VolumeHome)> = left.collect();
     let (newest, _) = left

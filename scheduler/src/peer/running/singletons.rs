@@ -22,7 +22,7 @@ use crate::{
     peer::{
         Effect, Knowledge, Outbox,
         knowledge::{Leased, leased::lease_of},
-        orders::volume::{assessment::Assessment, copies::has_copies, group::Group},
+        orders::volume::{assessment::Assessment, copies::outwaits_removal, group::Group},
     },
     reconcile::LocalTask,
     recovery::Step,
@@ -272,10 +272,10 @@ impl Running {
             return Ok(Vec::new());
         };
         if group.from != known.me() {
-            // The data was on a node that was removed, and has no copy.
+            // The data was on a node that was removed, and has never had a copy.
             let mut slots = group.slots.iter();
             if known.desired.catalog.member(&group.from).is_none()
-                && !slots.any(|slot| has_copies(&known.desired, slot))
+                && !slots.any(|slot| outwaits_removal(&known.desired, slot))
             {
                 return Ok(Vec::new());
             }

@@ -9,7 +9,7 @@ use crate::{
     peer::{Knowledge, orders::volume::copies},
     reconcile::SlotKey,
     view::{ClusterView, CopiesView, RestoreView, SnapshotView, harmless},
-    volume::{CopyEntry, CopyRecord, short_id},
+    volume::{CopyRecord, CopyTopic, short_id},
 };
 
 /// Adds the homes, the copies and their warnings.
@@ -61,7 +61,7 @@ fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bo
         taken_at: Duration::from_millis(record.taken_at),
     };
     let is_up = |node: &NodeId| *node == known.me() || known.nodes.presence.is_alive(node);
-    let troubles = records(CopyEntry::Trouble).filter(|(node, _)| gets_copies && is_up(node));
+    let troubles = records(CopyTopic::Trouble).filter(|(node, _)| gets_copies && is_up(node));
     let troubles = troubles.map(|(_, record)| harmless(&record.trouble));
     let worker = node.filter(|node| gets_copies && !desired.may_keep_data(node, slot.0));
     let worker = worker.map(|node| {
@@ -69,7 +69,7 @@ fn view_of(known: &Knowledge, slot: &SlotKey, home: &VolumeHome, gets_copies: bo
         format!("{node} is a worker, and only managers make copies. To change that: shoal node promote {node}")
     });
     let aside =
-        records(CopyEntry::SetAside).filter(|(node, _)| desired.catalog.member(node).is_some());
+        records(CopyTopic::SetAside).filter(|(node, _)| desired.catalog.member(node).is_some());
     CopiesView {
         service: slot.0,
         slot: slot.1,

@@ -177,6 +177,9 @@ fn explain_failed_homes(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
                 .iter_mut()
                 .find(|one| (one.service, one.slot) == key)
             {
+                Some(one) if situation.has_lost_all() => {
+                    one.reason = reason + &release_advice(known, &key);
+                }
                 Some(one) if has_no_copy => one.reason += "; no machine that is up has a copy",
                 Some(one) => one.reason = reason,
                 None if is_stopped
@@ -193,6 +196,20 @@ fn explain_failed_homes(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
             }
         }
     }
+}
+
+fn release_advice(known: &Knowledge, slot: &SlotKey) -> String {
+    let catalog = &known.desired.catalog;
+    let service = catalog.services().get(&slot.0);
+    let advice = catalog.home(slot).and(service).map(|service| {
+        let zone = match service.spec.is_per_zone() {
+            true => format!(" --zone {}", known.desired.zone()),
+            false => String::new(),
+        };
+        let (name, slot) = (&service.spec.name, slot.1);
+        format!(". To start without the data: shoal volume release{zone} {name} {slot}")
+    });
+    advice.unwrap_or_default()
 }
 
 /// Adds the warnings, and what needs a person although no slot is pending.

@@ -9,15 +9,15 @@ use super::zones::{ZoneData, is_zoned};
 use crate::{
     reconcile::SlotKey,
     registry::{Key, Registry, kind},
-    volume::{CopyEntry, CopyRecord},
+    volume::{CopyRecord, CopyTopic},
 };
 
 /// The entries of kind `volume-copy`, by the slot under which the home is recorded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct CopyRecords(BTreeMap<SlotKey, BTreeMap<(CopyEntry, NodeId), CopyRecord>>);
+pub(crate) struct CopyRecords(BTreeMap<SlotKey, BTreeMap<(CopyTopic, NodeId), CopyRecord>>);
 
 /// The key of an entry. `slot`: the slot under which the home is recorded.
-pub(crate) fn copy_key(slot: &SlotKey, node: NodeId, topic: CopyEntry) -> Key {
+pub(crate) fn copy_key(slot: &SlotKey, node: NodeId, topic: CopyTopic) -> Key {
     let name = format!("{}.{}.{node}.{}", slot.0, slot.1, topic.word());
     Key::system(kind::VOLUME_COPY, name)
 }
@@ -39,7 +39,7 @@ impl CopyRecords {
     pub(crate) fn of(
         &self,
         slot: &SlotKey,
-        topic: CopyEntry,
+        topic: CopyTopic,
     ) -> impl Iterator<Item = (NodeId, &CopyRecord)> + use<'_> {
         let records = self.0.get(slot).into_iter().flatten();
         records.filter_map(move |(key, record)| (key.0 == topic).then_some((key.1, record)))
@@ -65,7 +65,7 @@ impl CopyRecords {
         let Some(node) = node else {
             return;
         };
-        let mut topics = CopyEntry::ALL.into_iter();
+        let mut topics = CopyTopic::ALL.into_iter();
         let Some(topic) = topics.find(|topic| copy_key(&slot, node, *topic) == *key) else {
             return;
         };

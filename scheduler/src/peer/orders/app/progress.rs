@@ -23,7 +23,7 @@ use crate::{
     },
     reconcile::SlotKey,
     registry::Key,
-    volume::{CopyEntry, CopyRecord, short_id},
+    volume::{CopyRecord, CopyTopic, short_id},
 };
 
 type Writes = Vec<(Key, Option<Vec<u8>>)>;
@@ -179,7 +179,7 @@ fn first_copies(desired: &Desired, slots: &[SlotKey], part: &Part, home: NodeId)
             let keeper = keeper.parse().ok().filter(|keeper| *keeper != home);
             writes.extend(keeper.map(|keeper| {
                 (
-                    copy_key(&catalog.data_slot(slot), keeper, CopyEntry::Kept),
+                    copy_key(&catalog.data_slot(slot), keeper, CopyTopic::Kept),
                     json(&copy),
                 )
             }));

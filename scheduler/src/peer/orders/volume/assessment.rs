@@ -22,7 +22,7 @@ use crate::{
     spec::{Copies, ServiceSpec},
     task::ServiceId,
     view::NodeStatus,
-    volume::{CopyEntry, CopyRecord, short_id},
+    volume::{CopyRecord, CopyTopic, short_id},
 };
 
 /// A copy on a node that is up.
@@ -196,7 +196,7 @@ impl Assessment {
         let failure = |node: &NodeId| {
             let mut troubles = catalog
                 .copies()
-                .of(&catalog.data_slot(slot), CopyEntry::Trouble);
+                .of(&catalog.data_slot(slot), CopyTopic::Trouble);
             troubles
                 .find(|(other, _)| other == node && !needs_replica)
                 .map(|(_, record)| record.trouble.clone())

@@ -19,7 +19,7 @@ use crate::{
     reconcile::SlotKey,
     registry::{Key, kind},
     spec::{Copies, ServiceSpec},
-    volume::{self, CopyEntry, CopyRecord, SERVICE_LABEL, SavedVolume, SnapshotJob, SnapshotWork},
+    volume::{self, CopyRecord, CopyTopic, SERVICE_LABEL, SavedVolume, SnapshotJob, SnapshotWork},
 };
 
 /// A time of the wall clock, as the registry has it.
@@ -53,27 +53,15 @@ pub(in crate::peer) fn first_used_at(desired: &Desired, slot: &SlotKey) -> u64 {
     first.unwrap_or(0)
 }
 
-/// The copies of the data that a slot has now, the newest first, each with its keeper. Those of former keepers count only
-/// if no member has another one: they may be a day old, so an app rather waits for a keeper that is down.
+/// The copies of the data that a slot has now, the newest first, each with its keeper.
 pub(in crate::peer) fn copies_of<'a>(
     desired: &'a Desired,
     slot: &SlotKey,
 ) -> Vec<(NodeId, &'a CopyRecord)> {
-    let kept = recorded(desired, slot, CopyEntry::Kept);
-    match kept.is_empty() {
-        true => recorded(desired, slot, CopyEntry::Former),
-        false => kept,
-    }
-}
-
-/// The members' entries of one kind about the data that a slot has now, the newest first.
-pub(in crate::peer) fn recorded<'a>(
-    desired: &'a Desired,
-    slot: &SlotKey,
-    entry: CopyEntry,
-) -> Vec<(NodeId, &'a CopyRecord)> {
     let (catalog, data) = (&desired.catalog, first_used_at(desired, slot));
-    let kept = catalog.copies().of(&catalog.data_slot(slot), entry);
+    let kept = catalog
+        .copies()
+        .of(&catalog.data_slot(slot), CopyTopic::Kept);
     let kept =
         kept.filter(|(node, one)| one.first_used_at == data && catalog.member(node).is_some());
     let restore = catalog.home(slot).and_then(|home| home.restore.as_ref());
@@ -122,6 +110,22 @@ pub(in crate::peer) fn name_of(desired: &Desired, slot: &SlotKey, group: &Group)
 pub(in crate::peer) fn has_copies(desired: &Desired, slot: &SlotKey) -> bool {
     let service = desired.catalog.services().get(&slot.0);
     service.is_some_and(|one| one.spec.copies().is_some()) && !copies_of(desired, slot).is_empty()
+}
+
+/// Whether a slot's data has ever had a copy, even if its keeper was removed. Such a slot never starts empty by itself: former keepers
+/// and homes may have older data, of which no entry tells.
+pub(in crate::peer) fn had_copies(desired: &Desired, slot: &SlotKey) -> bool {
+    let (catalog, data) = (&desired.catalog, first_used_at(desired, slot));
+    let mut kept = catalog
+        .copies()
+        .of(&catalog.data_slot(slot), CopyTopic::Kept);
+    kept.any(|(_, one)| one.first_used_at == data)
+}
+
+/// Whether a slot waits for a restore or for a user if its home is removed.
+pub(in crate::peer) fn outwaits_removal(desired: &Desired, slot: &SlotKey) -> bool {
+    let service = desired.catalog.services().get(&slot.0);
+    service.is_some_and(|one| one.spec.copies().is_some()) && had_copies(desired, slot)
 }
 
 /// The job that does some work with the volumes to which the tasks of a group write, or have written before an update.

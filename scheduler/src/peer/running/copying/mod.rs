@@ -10,7 +10,6 @@
 //!
 //! Nothing here deletes data, and no rule compares the clocks of two nodes.
 
-mod former;
 mod health;
 mod restoring;
 mod round;
@@ -34,7 +33,7 @@ use crate::{
     reconcile::SlotKey,
     recovery::{BOOT_TIME, DiskFault, Finding, OtherWriter},
     task::ServiceId,
-    volume::{CopyEntry, CopyRecord, SnapshotJob, SnapshotResult},
+    volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult},
 };
 
 /// The maximum number of other writers that a node reports.
@@ -274,7 +273,7 @@ fn record(
     desired: &Desired,
     out: &mut Outbox,
     slot: &SlotKey,
-    (node, topic): (NodeId, CopyEntry),
+    (node, topic): (NodeId, CopyTopic),
     record: Option<&CopyRecord>,
 ) {
     let key = copy_key(&desired.catalog.data_slot(slot), node, topic);
@@ -283,11 +282,11 @@ fn record(
 
 /// Tells all nodes what has failed on this node. `None`: nothing has.
 fn record_trouble(desired: &Desired, out: &mut Outbox, slot: &SlotKey, trouble: Option<String>) {
-    let about = (desired.me(), CopyEntry::Trouble);
+    let about = (desired.me(), CopyTopic::Trouble);
     let mut held = desired
         .catalog
         .copies()
-        .of(&desired.catalog.data_slot(slot), CopyEntry::Trouble);
+        .of(&desired.catalog.data_slot(slot), CopyTopic::Trouble);
     let is_known =
         held.any(|(node, one)| node == desired.me() && Some(&one.trouble) == trouble.as_ref());
     if let Some(trouble) = trouble.as_ref().filter(|_| !is_known) {
@@ -305,7 +304,7 @@ fn record_set_aside(known: &Knowledge, out: &mut Outbox, slot: &SlotKey, snapsho
     let catalog = &known.desired.catalog;
     let mut recorded = catalog
         .copies()
-        .of(&catalog.data_slot(slot), CopyEntry::SetAside);
+        .of(&catalog.data_slot(slot), CopyTopic::SetAside);
     if recorded.any(|(_, record)| record.snapshot == snapshot) {
         return;
     }
@@ -319,7 +318,7 @@ fn record_set_aside(known: &Knowledge, out: &mut Outbox, slot: &SlotKey, snapsho
         &known.desired,
         out,
         slot,
-        (known.me(), CopyEntry::SetAside),
+        (known.me(), CopyTopic::SetAside),
         Some(&aside),
     );
 }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use shoal_membership::NodeId;
 
-use super::{Jobs, former, record};
+use super::{Jobs, record};
 use crate::{
     observed::LastCopy,
     peer::{
@@ -15,7 +15,7 @@ use crate::{
     placement,
     reconcile::SlotKey,
     spec::Copies,
-    volume::{CopyEntry, CopyRecord, SnapshotJob, SnapshotResult, SnapshotWork},
+    volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 
 #[derive(Debug)]
@@ -94,7 +94,7 @@ impl Round {
         let previous = copies.find(|(node, one)| *node == keeper && one.generation == generation);
         // A slot that has joined the group since needs a record, too, even if no file has changed.
         let has_record = |slot| {
-            copies::recorded(desired, slot, CopyEntry::Kept)
+            copies::copies_of(desired, slot)
                 .iter()
                 .any(|(node, _)| *node == keeper)
         };
@@ -165,7 +165,7 @@ impl Round {
                 &known.desired,
                 out,
                 slot,
-                (keeper, CopyEntry::Kept),
+                (keeper, CopyTopic::Kept),
                 Some(&copy),
             );
         }
@@ -206,26 +206,19 @@ impl Round {
             };
             return (self.served, Some(self.trouble.unwrap_or_else(few)));
         }
-        for slot in &group.slots {
-            self.record_former_keepers(known, out, slot);
+        // Other nodes only have older copies now. Their snapshots stay until a user removes them.
+        let kept = desired
+            .catalog
+            .copies()
+            .of(&desired.catalog.data_slot(slot), CopyTopic::Kept);
+        for (node, _) in
+            kept.filter(|(node, _)| self.served.iter().all(|copy| copy.keeper != *node))
+        {
+            for slot in &group.slots {
+                record(desired, out, slot, (node, CopyTopic::Kept), None);
+            }
         }
         (self.served, None)
-    }
-
-    /// The nodes that this round has left out only have older copies now.
-    fn record_former_keepers(&self, known: &Knowledge, out: &mut Outbox, slot: &SlotKey) {
-        let (desired, catalog) = (&known.desired, &known.desired.catalog);
-        let is_served = |node: &NodeId| self.served.iter().any(|copy| copy.keeper == *node);
-        let recorded = |entry| catalog.copies().of(&catalog.data_slot(slot), entry);
-        for (node, copy) in recorded(CopyEntry::Kept).filter(|(node, _)| !is_served(node)) {
-            if former::is_of_use(known, &node, slot) {
-                record(desired, out, slot, (node, CopyEntry::Former), Some(copy));
-            }
-            record(desired, out, slot, (node, CopyEntry::Kept), None);
-        }
-        for (node, _) in recorded(CopyEntry::Former).filter(|(node, _)| is_served(node)) {
-            record(desired, out, slot, (node, CopyEntry::Former), None);
-        }
     }
 }
 

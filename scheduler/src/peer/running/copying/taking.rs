@@ -3,8 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    Jobs, Machine, Writers, former::FormerKeepers, health::Health, record_trouble, round::Round,
-    schedule::Schedule,
+    Jobs, Machine, Writers, health::Health, record_trouble, round::Round, schedule::Schedule,
 };
 use crate::{
     observed::GroupReport,
@@ -48,7 +47,6 @@ struct Held {
     generation: u64,
     schedule: Schedule,
     round: Option<Round>,
-    former: FormerKeepers,
     health: Health,
     /// Set while this node gives the data up. Then no task may write to it.
     departure: Option<Departure>,
@@ -175,7 +173,6 @@ impl Held {
             generation: group.generation(&known.desired),
             schedule,
             round: None,
-            former: FormerKeepers::default(),
             health: Health::default(),
             departure: None,
             failed_at: Duration::ZERO,
@@ -293,7 +290,6 @@ impl Held {
             self.schedule
                 .end(made.into_iter().map(|one| one.snapshot).collect(), now);
             record_trouble(desired, out, &self.slot, trouble);
-            self.former.poll(known, out, &self.group);
         }
         let recorded = copies::copies_of_group(desired, &self.group);
         for (_, record) in &recorded {

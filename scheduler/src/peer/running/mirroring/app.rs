@@ -65,7 +65,7 @@ impl App {
             catalog.home(slot).is_none_or(|own| match member(own) {
                 Some(node) => Some(node) == home,
                 // Data that only copies have would join the image as an empty volume.
-                None => is_listed(own, record) || !copies::has_copies(desired, slot),
+                None => is_listed(own, record) || !copies::outwaits_removal(desired, slot),
             })
         });
         let of_group = copied
