@@ -109,14 +109,47 @@ pub(crate) fn device_of(path: &Path) -> Option<String> {
     Some(format!("{}:{}", major(device), minor(device)))
 }
 
-/// Whether two paths would be lost with the same disk, also if they are on different partitions or logical volumes.
+/// Whether two paths would be lost with the same disk, also if they are on different partitions, logical volumes, subvolumes or datasets.
 pub(crate) fn share_a_disk(one: &Path, other: &Path) -> bool {
+    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let [one, other] = [one, other].map(|path| {
-        device_of(path)
-            .map(|device| disks_below(&Path::new("/sys/dev/block").join(device)))
-            .unwrap_or_default()
+        let real = path.canonicalize().unwrap_or_default();
+        let pooled = pool_of(Path::new("/sys"), &mounts, &real);
+        let own = device_of(path).map(|device| Path::new("/sys/dev/block").join(device));
+        Vec::from_iter(pooled.iter().chain(&own).flat_map(|one| disks_below(one)))
     });
     one.iter().any(|disk| other.contains(disk))
+}
+
+/// The devices of the btrfs with a path, or a name for its pool of ZFS. Each of their subvolumes and datasets has a device number
+/// that names no disk.
+fn pool_of(sys: &Path, mounts: &str, path: &Path) -> Vec<PathBuf> {
+    let around = mounts.lines().filter_map(|line| {
+        let (fields, system) = line.split_once(" - ")?;
+        let folder = fields.split(' ').nth(4)?.replace("\\040", " ");
+        let mut system = system.split(' ');
+        let found = (folder.len(), system.next()?, system.next()?);
+        path.starts_with(folder).then_some(found)
+    });
+    // Of two mounts on one folder, the later one covers the other.
+    match around.max_by_key(|(depth, ..)| *depth) {
+        Some((_, "zfs", dataset)) => Vec::from_iter(dataset.split('/').next().map(PathBuf::from)),
+        Some((_, "btrfs", source)) => {
+            let source = Path::new(source);
+            let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
+            let name = source.file_name().unwrap_or_default();
+            let systems = fs::read_dir(sys.join("fs/btrfs"))
+                .into_iter()
+                .flatten()
+                .flatten();
+            let mut lists = systems.map(|system| system.path().join("devices"));
+            let list = lists.find(|list| list.join(name).exists());
+            let devices = list.into_iter().flat_map(fs::read_dir).flatten().flatten();
+            let named = sys.join("class/block").join(name);
+            devices.map(|one| one.path()).chain([named]).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// `device`: the folder of a block device in `/sys`. If there is no such folder, it stands for itself.
@@ -146,6 +179,24 @@ mod tests {
             ["7:0", "7:1"].map(|device| has_given_up(mounts, device)),
             [true, false]
         );
+    }
+
+    #[test]
+    fn subvolumes_and_datasets_are_on_the_disks_of_their_pools() {
+        let sys = tempfile::tempdir().unwrap();
+        let devices = sys.path().join("fs/btrfs/id/devices");
+        for name in ["one", "two"] {
+            fs::create_dir_all(devices.join(name)).unwrap();
+        }
+        let mounts = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 0:40 /@ /my\\040disk rw shared:1 - btrfs /none/one rw\n\
+            3 1 0:41 / /tank/a rw - zfs tank/a rw\n4 1 0:42 / /tank/b rw - zfs tank/b rw\n5 3 8:2 / /tank/a/usb rw - ext4 /dev/sdb1 rw";
+        let pool = |path| pool_of(sys.path(), mounts, Path::new(path));
+        assert!(pool("/my disk/apps").contains(&devices.join("two")));
+        assert_eq!(
+            [pool("/tank/a/x"), pool("/tank/b")],
+            [[Path::new("tank")]; 2]
+        );
+        assert!(pool("/tank/a/usb/x").is_empty() && pool("/tank/another").is_empty());
     }
 
     #[test]
