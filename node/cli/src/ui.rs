@@ -42,7 +42,8 @@ pub(super) async fn run(session: &mut Session, args: PageArgs) -> Result<(), Cli
                 }
                 return print(session, &link, machine);
             }
-            Err(refusal) if refusal.status != 404 => return Err(refusal.into()),
+            // A viewer may not sign in to the agent's page, which acts as the machine.
+            Err(refusal) if !matches!(refusal.status, 403 | 404) => return Err(refusal.into()),
             Err(_) => {}
         }
     }
