@@ -145,6 +145,12 @@ struct Surroundings {
 }
 
 fn start(parts: &Parts, arguments: Vec<OsString>, mut surroundings: Surroundings) -> ExitCode {
+    if arguments.get(1).is_some_and(|command| command == "agent") {
+        for warning in environment::comments(std::env::vars_os()) {
+            // The agent also works without a log.
+            let _ = surroundings.out.note(&warning);
+        }
+    }
     let matches = match environment::without_empty(command()).try_get_matches_from(&arguments) {
         Ok(matches) => matches,
         Err(error) => {

@@ -98,13 +98,25 @@ impl<'a> Settings<'a> {
 /// Reads `NAME=value`, as people copy it from a shell. Nothing in the value is expanded.
 fn assignment(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.trim_start_matches("export ").split_once('=')?;
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
     let is_name = name
         .bytes()
         .all(|one| one.is_ascii_alphanumeric() || one == b'_');
-    let mut quotes = ['"', '\''].into_iter();
-    let bare = quotes.find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-    (is_name && !name.is_empty() && !value.contains('\0')).then(|| (name, bare.unwrap_or(value)))
+    (is_name && !name.is_empty() && !value.contains('\0')).then(|| (name, bare(value.trim())))
+}
+
+/// A value without its quotes and its comment, which begins as in Compose's `.env`.
+fn bare(value: &str) -> &str {
+    let quoted = ['"', '\''].into_iter().find_map(|quote| {
+        let inner = value.strip_prefix(quote)?;
+        let is_last = |end: &usize| {
+            let rest = inner[end + 1..].trim_start();
+            rest.is_empty() || rest.starts_with('#')
+        };
+        let end = inner.match_indices(quote).map(|(at, _)| at).find(is_last)?;
+        Some(&inner[..end])
+    });
+    quoted.unwrap_or_else(|| (value.split_once(" #")).map_or(value, |(start, _)| start.trim_end()))
 }
 
 /// Runs lego. Returns whether it has succeeded, and its output.
@@ -201,6 +213,13 @@ mod tests {
     }
 
     #[test]
+    fn a_comment_is_no_part_of_a_value() {
+        let text = format!("{NEEDED}A=x#y  # mine\nB=\"x # y\" # the \"key\"\nC='x'# mine");
+        let read = Settings::parse(text.as_bytes()).unwrap().0;
+        assert_eq!([read["A"], read["B"], read["C"]], ["x#y", "x # y", "x"]);
+    }
+
+    #[test]
     fn a_refusal_shows_no_key() {
         let text = format!("{NEEDED}TOKEN=abcde+fghij\nTTL=40");
         let settings = Settings::parse(text.as_bytes()).unwrap();
@@ -219,6 +238,10 @@ mod tests {
             let bytes = *blake3::hash(&seed.to_le_bytes()).as_bytes();
             assert!(Settings::parse(&bytes).is_err());
             let value = String::from_iter(bytes.map(|byte| signs[usize::from(byte) % signs.len()]));
+            // A quote before a # ends the value.
+            if value.replace(' ', "").contains("\"#") {
+                continue;
+            }
             let text = format!("{NEEDED}KEY=\"{value}\"");
             let settings = Settings::parse(text.as_bytes()).unwrap();
             assert_eq!(settings.0["KEY"], value);
