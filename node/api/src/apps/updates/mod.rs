@@ -298,17 +298,10 @@ impl Updater {
                 .borrow()
                 .get(app)
                 .is_some_and(|one| one.operation.is_some());
-            let services = services_of(&view, app);
-            // An app that is stopped as a whole could not show whether the new version works.
-            let runs =
-                verdict::steady_tasks(&view, &services, &BTreeSet::new()).is_some_and(|steady| {
-                    let mut tasks = view.tasks.values().map(|task| &task.report);
-                    tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
-                });
             if !images.is_empty()
                 && !has_just_failed
                 && !is_busy
-                && runs
+                && verdict::can_be_judged(&view, app, wall_time::now())
                 && hindrance(&view, app).is_none()
             {
                 return self.begin(app, images, false).await;

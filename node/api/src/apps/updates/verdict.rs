@@ -54,6 +54,23 @@ pub(super) fn unhealthy_services(view: &ClusterView, app: &str) -> BTreeSet<Stri
     unhealthy.map(|one| one.spec.name.clone()).collect()
 }
 
+/// Whether an app could show that a new version works. One that is stopped as a whole can't, and one that is still starting must
+/// wait. One that crashes may need the new version.
+pub(super) fn can_be_judged(view: &ClusterView, app: &str, now: Duration) -> bool {
+    let services = super::services_of(view, app);
+    let crashes = failures::all(view, now).into_values().any(|one| {
+        one.is_failing
+            && services
+                .iter()
+                .any(|own| own.id == one.service.id && own.job.is_none())
+    });
+    let runs = |steady: BTreeSet<TaskId>| {
+        let mut tasks = view.tasks.values().map(|task| &task.report);
+        tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
+    };
+    crashes || steady_tasks(view, &services, &unhealthy_services(view, app)).is_some_and(runs)
+}
+
 /// The tasks of these services, if all are there, up to date, and healthy or stopped by a user. `unhealthy`: the names of
 /// the services whose containers need only run.
 pub(super) fn steady_tasks(
@@ -305,6 +322,20 @@ mod tests {
             [app.at(55), app.at(114), app.at(115)],
             [None, None, Some(Verdict::Good)]
         );
+    }
+
+    #[test]
+    fn an_app_that_crashes_gets_a_new_version_and_one_that_starts_waits() {
+        for (state, expected) in [(TaskState::Failed, true), (TaskState::Starting, false)] {
+            let mut app = App::new();
+            for service in app.0.services.values_mut() {
+                let labels = &mut Arc::make_mut(&mut service.spec).labels;
+                labels.insert("com.docker.stack.namespace".into(), "app".into());
+            }
+            app.set(DB, TaskState::Running, 0);
+            app.set(WEB, state, 5);
+            assert_eq!(can_be_judged(&app.0, "app", Duration::ZERO), expected);
+        }
     }
 
     #[test]
