@@ -8,8 +8,10 @@ use std::{
 };
 
 use shoal_api_types::protection::{COPIES_LABEL, Protection, schedule_secret};
+use shoal_membership::NodeId;
 use shoal_scheduler::{
-    placement::{Weight, score},
+    placement::{Weight, may_run, score},
+    spec::{Availability, ServiceSpec},
     task::{Slot, TaskState},
     view::{ClusterView, NodeStatus, ServiceView},
 };
@@ -233,6 +235,33 @@ async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Instant, Option
     }
 }
 
+/// The manager that would probably take over the only task of a Compose service without data. Any other one can get the image from it.
+fn heir(view: &ClusterView, service: &ServiceView) -> Option<NodeId> {
+    let spec = &service.spec;
+    let can_move = spec.labels.contains_key(ServiceSpec::DIALECT_LABEL)
+        && service.job.is_none()
+        && !(spec.is_per_zone() || spec.is_one_off() || spec.mode.is_global())
+        && view.homes.keys().all(|(id, _)| *id != service.id);
+    let running = (view.tasks.values().filter(|_| can_move)).filter(|task| {
+        task.report.service == service.id && task.report.state == TaskState::Running
+    });
+    let runners = BTreeSet::from_iter(running.map(|task| task.node));
+    let runner = view
+        .nodes
+        .get(runners.first().filter(|_| runners.len() == 1)?)?;
+    let able = view.nodes.values().filter(|node| {
+        node.id != runner.id
+            && !node.is_demoted
+            && node.status == NodeStatus::Ready
+            && node.spec.availability == Availability::Active
+            && node.spec.zone() == runner.spec.zone()
+            && node.facts.architecture == runner.facts.architecture
+            && may_run(spec, node.id, &node.for_placement(spec))
+    });
+    let ids = able.map(|node| node.id);
+    ids.max_by_key(|node| score(service.id, Slot::Number(1), *node, Weight::default()))
+}
+
 /// Whether this node keeps copies of a service's data. For a service without data, the best few managers keep the image.
 fn keeps_image(view: &ClusterView, service: &ServiceView) -> bool {
     let spec = &service.spec;
@@ -259,7 +288,7 @@ fn keeps_image(view: &ClusterView, service: &ServiceView) -> bool {
         .get(COPIES_LABEL)
         .and_then(|count| count.parse::<u8>().ok())
     else {
-        return false;
+        return heir(view, service) == Some(view.this_node);
     };
     let runners = view
         .tasks

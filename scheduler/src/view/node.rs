@@ -7,7 +7,8 @@ use shoal_scheduler_types::machine::NodeFacts;
 
 use crate::{
     observed::{Guest, PortTrouble},
-    spec::NodeSpec,
+    placement,
+    spec::{NodeSpec, ServiceSpec},
     task::ServiceId,
 };
 
@@ -62,4 +63,26 @@ pub enum NodeStatus {
     Away,
     /// Not known: the node that made this view started a short while ago, and has not heard from the other one yet.
     Unknown,
+}
+
+impl NodeView {
+    /// The node as constraints see it. It counts as having the devices for which it has not looked yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_placement(&self, spec: &ServiceSpec) -> placement::Node {
+        let mut facts = self.facts.clone();
+        facts.devices = spec
+            .needed_devices()
+            .map(|path| (path.to_owned(), true))
+            .chain(facts.devices)
+            .collect();
+        placement::Node {
+            hostname: self.hostname.clone(),
+            addresses: self.addresses.iter().map(SocketAddr::ip).collect(),
+            labels: self.spec.labels.clone(),
+            is_demoted: self.is_demoted,
+            facts,
+            ..placement::Node::default()
+        }
+    }
 }

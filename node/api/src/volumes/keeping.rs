@@ -12,7 +12,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::{
     placement,
     spec::{Folder, MountType, ServiceSpec, namespace},
-    view::{ClusterView, NodeStatus, NodeView},
+    view::{ClusterView, NodeStatus},
 };
 use tokio::time::timeout;
 
@@ -316,7 +316,7 @@ fn first_home(view: &ClusterView, spec: &ServiceSpec) -> Result<NodeId, ApiError
     let able = view
         .nodes
         .values()
-        .filter(|node| placement::may_run(spec, node.id, &for_placement(node, spec)));
+        .filter(|node| placement::may_run(spec, node.id, &node.for_placement(spec)));
     let best = able
         .min_by_key(|node| (node.id != view.this_node, node.status != NodeStatus::Ready))
         .map(|node| node.id);
@@ -326,26 +326,4 @@ fn first_home(view: &ClusterView, spec: &ServiceSpec) -> Result<NodeId, ApiError
             spec.name
         ))
     })
-}
-
-/// A node as constraints see it. It counts as having the devices for which it has not looked yet.
-pub(crate) fn for_placement(node: &NodeView, spec: &ServiceSpec) -> placement::Node {
-    let mut facts = node.facts.clone();
-    facts.devices = spec
-        .needed_devices()
-        .map(|path| (path.to_owned(), true))
-        .chain(facts.devices)
-        .collect();
-    placement::Node {
-        hostname: node.hostname.clone(),
-        addresses: node
-            .addresses
-            .iter()
-            .map(std::net::SocketAddr::ip)
-            .collect(),
-        labels: node.spec.labels.clone(),
-        is_demoted: node.is_demoted,
-        facts,
-        ..placement::Node::default()
-    }
 }

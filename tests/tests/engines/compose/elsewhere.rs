@@ -257,3 +257,22 @@ fn people_stay_signed_in_when_the_floating_address_moves() {
     ));
     app.soon_on(other, &ask, "401");
 }
+
+#[test]
+fn an_app_without_data_outlives_the_only_machine_that_had_its_image() {
+    let Some(lab) = Lab::up(3) else { return };
+    let file = "services: {dns: {image: only-here, stop_signal: SIGKILL, restart: always}}";
+    let app = App::new(&lab, "names", file);
+    app.sh("printf 'FROM shoal-lab:1\\nRUN touch /own' | docker build -q -t only-here -");
+    let set =
+        |state| format!("for one in m2 m3; do shoal node update --availability {state} $one; done");
+    app.sh(&format!("{}; c up -d; {}", set("pause"), set("active")));
+    let has_image = |machine| app.on(machine, "docker image inspect only-here").status == 0;
+    shoal_tests::within(super::SOON, "the image on a second machine", || {
+        (has_image(2) || has_image(3))
+            .then_some(())
+            .ok_or("only m1 has it".to_owned())
+    });
+    lab.run(&["kill", "1"]).ok();
+    app.soon_on(2, "c -p names exec -T dns ls /own", "/own");
+}

@@ -32,15 +32,7 @@ enum Loss {
     OnlyMachine,
     NoRoom,
     FailedDrill,
-    Restore {
-        after: u64,
-        writes: u64,
-    },
-    /// The data has not changed since its copy.
-    Idle {
-        after: u64,
-        writes: u64,
-    },
+    Restore { after: u64, writes: u64 },
     TakeOver,
     Restart,
 }
@@ -49,7 +41,7 @@ impl Loss {
     /// The wait before its restore, and the writes that it loses. `None`: the app does not come back by itself.
     const fn cost(self) -> Option<(u64, u64)> {
         match self {
-            Self::Restore { after, writes } | Self::Idle { after, writes } => Some((after, writes)),
+            Self::Restore { after, writes } => Some((after, writes)),
             Self::TakeOver | Self::Restart => Some((0, 0)),
             _ => None,
         }
@@ -59,7 +51,6 @@ impl Loss {
     const fn kind(self) -> Self {
         match self {
             Self::Restore { after, .. } => Self::Restore { after, writes: 0 },
-            Self::Idle { after, .. } => Self::Idle { after, writes: 0 },
             other => other,
         }
     }
@@ -77,7 +68,6 @@ impl Loss {
             Self::NoRoom => "down, because no other machine has room".to_owned(),
             Self::FailedDrill => "may stay down, because its last drill has failed".to_owned(),
             Self::Restore { .. } => format!("{back}, without up to {} of writes", bound(writes)),
-            Self::Idle { .. } => format!("{back}; idle, so the copy is up to date"),
             Self::TakeOver => format!("{back}, with all flushed writes"),
             Self::Restart => back.to_owned(),
         }
@@ -254,7 +244,6 @@ impl<'a> Death<'a> {
                     .fold(age.max(every), u64::max);
                 Some(match after.map(|after| after.as_secs()) {
                     None => Loss::ManualRestore,
-                    Some(after) if volume.is_unchanged => Loss::Idle { after, writes },
                     Some(after) => Loss::Restore { after, writes },
                 })
             });
@@ -310,11 +299,7 @@ impl<'a> Death<'a> {
                 && other.status == NodeStatus::Ready
                 && other.spec.availability == Availability::Active
                 && is_near
-                && placement::may_run(
-                    spec,
-                    other.id,
-                    &crate::volumes::keeping::for_placement(other, spec),
-                )
+                && placement::may_run(spec, other.id, &other.for_placement(spec))
         })
     }
 }
