@@ -3,6 +3,7 @@
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { run } from "./commands.js";
 import { Dialog } from "./dialog.js";
+import { appWarnings } from "./words.js";
 
 const ofApp = (verb, Verb = verb) => ({ verb, request: ({ app }) => ({ Kind: "App", App: app.Name, Verb }) });
 
@@ -174,7 +175,7 @@ export function ActionDialog({ action, close }) {
   const heading = isDone ? "Done" : planned ? "Plan" : "That did not work";
   return html`<${Dialog} title="${verb} ${(action.service ?? action.node ?? action.stack ?? action.app)?.Name ?? subject}" close=${close} hasInput=${hasInput && !isDone}>
     <form ref=${form} onSubmit=${submit} onInput=${() => (setStep({}), setHasInput(true))}>
-      ${action.kind === "Down" && action.app.Warnings.map((text) => html`<p class="banner warn">${text}</p>`)}
+      ${action.kind === "Down" && appWarnings(action.app).map((text) => html`<p class="banner warn">${text}</p>`)}
       <fieldset class="plain" disabled=${isBusy} hidden=${isDone}>${Fields && html`<${Fields} ...${action} />`}</fieldset>
       ${live && html`<section class="result" tabindex="-1" role="log" aria-label="Output"><pre class="wrapped">${live}</pre></section>`}
       ${result && html`<section class="result ${result.IsOk ? "" : "bad"}" tabindex="-1" aria-label=${heading}>

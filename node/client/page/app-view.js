@@ -6,7 +6,7 @@ import { Snapshots, Versions } from "./history.js";
 import { Logs } from "./logs.js";
 import { Terminal } from "./terminal.js";
 import { Updates } from "./updates.js";
-import { appLink, appTone, byName, nodeName, percent, size, taskState } from "./words.js";
+import { appLink, appTone, appWarnings, byName, nodeName, percent, size, taskState } from "./words.js";
 
 const VERBS = {
   down: [],
@@ -15,7 +15,7 @@ const VERBS = {
 };
 
 export function State({ app }) {
-  return html`<span class="state ${appTone(app)}">${app.Desired ? `${app.Running} of ${app.Desired} running` : app.State}</span>`;
+  return html`<span class="state ${appTone(app)}">${app.Desired && app.State !== "frozen" ? `${app.Running} of ${app.Desired} running` : app.State}</span>`;
 }
 
 export function Addresses({ app }) {
@@ -43,23 +43,24 @@ function Containers({ app, services, tasks, overview, open }) {
       ${app.Protection && html`<dt>Protection</dt><dd>${app.Protection}</dd>`}
       ${app.Memory > 0 && html`<dt>Needs</dt><dd>${size(app.Memory)} of memory</dd>`}
     </dl>
-    ${tasks.length > 0 && html`<div class="wide-only glance"><${TaskLogs} tasks=${tasks} /></div>`}`;
+    ${tasks.length > 0 && html`<div class="wide-only glance"><${ServiceLogs} services=${services} /></div>`}`;
 }
 
-/** Lets the user choose among the tasks, and shows something about that one. */
-function OneTask({ tasks, show }) {
+/** Lets the user choose among tasks or services, and shows something about that one. */
+function OneOf({ label, items, show }) {
   const [name, choose] = useState(null);
-  const task = tasks.find((one) => one.Name === name) ?? tasks[0];
-  if (!task) return html`<p>The app has no task now.</p>`;
+  const item = items.find((one) => one.Name === name) ?? items[0];
+  if (!item) return html`<p>The app has no task now.</p>`;
   return html`
-    ${tasks.length > 1 && html`<p class="buttons" role="group" aria-label="Tasks">
-      ${tasks.map((one) => html`<button aria-pressed=${one === task} onClick=${() => choose(one.Name)}>${one.Name}</button>`)}
+    ${items.length > 1 && html`<p class="buttons" role="group" aria-label=${label}>
+      ${items.map((one) => html`<button aria-pressed=${one === item} onClick=${() => choose(one.Name)}>${one.Name}</button>`)}
     </p>`}
-    ${show(task)}`;
+    ${show(item)}`;
 }
 
-function TaskLogs({ tasks }) {
-  return html`<${OneTask} tasks=${tasks} show=${(task) => html`<${Logs} id=${task.NodeID && task.ID} />`} />`;
+/** The log of a service also has what its earlier tasks printed before they ended. */
+function ServiceLogs({ services }) {
+  return html`<${OneOf} label="Services" items=${byName(services)} show=${(service) => html`<${Logs} of="services" id=${service.ID} />`} />`;
 }
 
 function StoredFiles(shared) {
@@ -70,8 +71,8 @@ function StoredFiles(shared) {
 
 const PARTS = {
   State: Containers,
-  Logs: TaskLogs,
-  Terminal: ({ tasks }) => html`<${OneTask} tasks=${tasks} show=${(task) => html`<${Terminal} container=${task.Container} />`} />`,
+  Logs: ServiceLogs,
+  Terminal: ({ tasks }) => html`<${OneOf} label="Tasks" items=${tasks} show=${(task) => html`<${Terminal} container=${task.Container} />`} />`,
   Files: StoredFiles,
   Versions,
   Snapshots,
@@ -96,7 +97,7 @@ export function AppView({ app, part, ...shared }) {
     <${Addresses} app=${app} />
     ${app.State === "down" && html`<p>To start it again, deploy its files.</p>`}
     ${app.Operation && html`<p class="banner">${app.Operation} ${button(["Cancel", "Give up"])}</p>`}
-    ${app.Warnings.map((text) => html`<p class="banner warn">${text}</p>`)}
+    ${appWarnings(app).map((text) => html`<p class="banner warn">${text}</p>`)}
     <nav aria-label="Parts of the app">
       ${Object.keys(PARTS).map((name) => html`<a href=${appLink(app.Name, name)} aria-current=${name === shown ? "page" : null}>${name}</a>`)}
     </nav>

@@ -1,4 +1,4 @@
-// The log of a task, which goes on while the task prints more.
+// The log of a task, or of all tasks of a service, which goes on while they print more.
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
 import { pause, pieces, request } from "./server.js";
@@ -30,7 +30,7 @@ async function* withoutFrames(answer) {
 }
 
 /** Reads the log. When it ends or breaks, reads it again after a pause, because the agent may have restarted. */
-async function follow(id, signal, setText, setNote) {
+async function follow(path, signal, setText, setNote) {
   while (!signal.aborted) {
     let [text, timer] = ["", null];
     const draw = () => {
@@ -38,7 +38,7 @@ async function follow(id, signal, setText, setNote) {
       if (!signal.aborted) setText(text.slice(-LENGTH_MAX).replace(COLOURS_AND_MOVES, ""));
     };
     try {
-      const answer = await request(`api/tasks/${id}/logs?stdout=1&stderr=1&follow=1&tail=500`, { signal });
+      const answer = await request(`api/${path}/logs?stdout=1&stderr=1&follow=1&tail=500`, { signal });
       const decoder = new TextDecoder();
       setNote("");
       for await (const bytes of withoutFrames(answer)) {
@@ -54,7 +54,8 @@ async function follow(id, signal, setText, setNote) {
   }
 }
 
-export function Logs({ id }) {
+/** `of` is "tasks" or "services". */
+export function Logs({ id, of = "tasks" }) {
   const [[text, setText], [note, setNote]] = [useState(""), useState("")];
   const [box, isAtEnd] = [useRef(), useRef(true)];
   // A browser has only six connections for all of its tabs.
@@ -62,7 +63,7 @@ export function Logs({ id }) {
   useEffect(() => {
     const end = new AbortController();
     setText("");
-    if (id && !isHidden) follow(id, end.signal, setText, setNote);
+    if (id && !isHidden) follow(`${of}/${id}`, end.signal, setText, setNote);
     return () => end.abort();
   }, [id, isHidden]);
   useLayoutEffect(() => {

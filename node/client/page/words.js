@@ -33,5 +33,6 @@ export function nodeState(node) {
   return { drain: ["drained", "warn"], pause: ["paused", "warn"] }[node.Availability] ?? ["ready", "good"];
 }
 
-export const appTone = (app) => ({ running: "good", incomplete: "bad" })[app.State] ?? "warn";
+export const appTone = (app) => ({ running: "good", incomplete: "bad", frozen: "bad" })[app.State] ?? "warn";
+export const appWarnings = (app) => [...app.Warnings, ...(app.GroupedWarnings ?? [])];
 export const appLink = (name, part) => `#apps/${encodeURIComponent(name)}${part ? `/${part.toLowerCase()}` : ""}`;

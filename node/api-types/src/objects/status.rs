@@ -65,7 +65,7 @@ objects! {
         name: String,
         /// `compose`, `stack` or `service`.
         kind: String,
-        /// `running`, `incomplete`, `stopped`, or `down` if only its files are left.
+        /// `running`, `incomplete`, `frozen`, `stopped`, or `down` if only its files are left.
         state: String,
         running: u64,
         desired: u64,
@@ -85,6 +85,8 @@ operation: String,
         memory: u64,
         update: AppUpdate,
         warnings: Vec<String>,
+        /// Further ones. A list of all apps leaves these out, because one of its own warnings sums them up.
+        grouped_warnings: Vec<String>,
     }
 
     #[non_exhaustive]

@@ -113,7 +113,7 @@ pub(super) async fn warn(session: &mut Session, project: &str) -> Result<(), Cli
     let mut warnings = apps
         .iter()
         .filter(|app| app.name == project)
-        .flat_map(|app| &app.warnings);
+        .flat_map(|app| app.warnings.iter().chain(&app.grouped_warnings));
     warnings.try_for_each(|warning| session.out.note(&format!("warning: {}", harmless(warning))))
 }
 

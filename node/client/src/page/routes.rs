@@ -172,7 +172,7 @@ async fn proxy_to_agent(State(site): Shared, uri: Uri) -> Result<Response, Refus
             "v1",
             "overview" | "status" | "timeline" | "failures" | "health" | "why",
             ..
-        ] | ["tasks", _, "logs"]
+        ] | ["tasks" | "services", _, "logs"]
     );
     if !is_needed
         || !uri

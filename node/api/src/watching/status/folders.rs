@@ -9,7 +9,7 @@ use shoal_scheduler::view::{ClusterView, NodeStatus};
 use super::apps::{App, Apps};
 use crate::monitor::{failures::node_name, incidents::Told, words::listed};
 
-/// One app gets a warning for each folder. Several apps of a machine share one.
+/// Each app gets a warning for each folder. For several apps of a machine, one line sums these up.
 pub(super) fn add_warnings(status: &mut Status, view: &ClusterView, apps: &Apps<'_>, told: &Told) {
     let mut all = BTreeMap::<NodeId, BTreeMap<&str, BTreeMap<&String, &VolumeStatus>>>::new();
     for (name, app) in apps {
@@ -25,16 +25,16 @@ pub(super) fn add_warnings(status: &mut Status, view: &ClusterView, apps: &Apps<
     }
     for (id, of_apps) in all {
         let own = node_name(view, id);
-        if of_apps.len() > 1 {
+        let is_grouped = of_apps.len() > 1;
+        if is_grouped {
             let words = format!(
                 "the folders of {} on {own} are outdated: see shoal volume ls",
-                listed(of_apps.into_keys())
+                listed(of_apps.keys().copied())
             );
             // After a failure, the data returns by itself.
             status
                 .warnings
                 .extend((!told.machines.contains(&id)).then_some(words));
-            continue;
         }
         for app in &mut status.apps {
             for (
@@ -50,7 +50,11 @@ pub(super) fn add_warnings(status: &mut Status, view: &ClusterView, apps: &Apps<
                 let state = format!(
                     "{path} on {own} is outdated: the current data is on {node}, and changes to the folder don't reach the app"
                 );
-                app.warnings.push(format!("{state}. To bring it back, and keep the old files: shoal volume move {service} {slot} {own}"));
+                let list = match is_grouped {
+                    true => &mut app.grouped_warnings,
+                    false => &mut app.warnings,
+                };
+                list.push(format!("{state}. To bring it back, and keep the old files: shoal volume move {service} {slot} {own}"));
             }
         }
     }
