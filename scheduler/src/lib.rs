@@ -45,6 +45,8 @@ pub mod addressing;
 pub mod app;
 pub mod capacity;
 mod compat;
+#[doc(hidden)]
+pub mod condition;
 pub mod file;
 pub mod floating;
 pub mod gossip;

@@ -160,6 +160,12 @@ pub const CATALOG: &[Entry] = &[
         rule: "lasting trouble raises an alarm",
     },
     Entry {
+        bug: PlantedBug::LostTaskKeepsAlarm,
+        name: "lost-task-keeps-alarm",
+        what: "a task on a dead machine keeps an alarm open, although another one has replaced it",
+        rule: "an alarm ends with its cause",
+    },
+    Entry {
         bug: PlantedBug::StaleReplicaTakesOver,
         name: "stale-replica-takes-over",
         what: "a replica of mirrored volumes takes over although the voters have dropped it",

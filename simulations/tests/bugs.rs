@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(PlantedBug, u64); 24] = [
+const SEEDS: [(PlantedBug, u64); 25] = [
     (PlantedBug::IncarnationNotPersisted, 0),
     (PlantedBug::DotsReused, 2),
     (PlantedBug::TombstoneDroppedEarly, 16),
@@ -33,6 +33,7 @@ const SEEDS: [(PlantedBug, u64); 24] = [
     (PlantedBug::VotersAskedDirectlyOnly, 20),
     (PlantedBug::SpareVotesAlone, 9),
     (PlantedBug::WaitingTaskUnnoticed, 0),
+    (PlantedBug::LostTaskKeepsAlarm, 0),
     (PlantedBug::StaleReplicaTakesOver, 105),
     (PlantedBug::ThawsTooEarly, 0),
 ];
@@ -62,6 +63,7 @@ fn every_known_bug_is_found_by_its_rule() {
                 &[Feature::Copies, Feature::Mirror, Feature::Outages][..],
             ),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
+            PlantedBug::LostTaskKeepsAlarm => ("", &[Feature::Drills, Feature::Singletons][..]),
             PlantedBug::ThawsTooEarly => ("", &[Feature::Copies, Feature::Breaks][..]),
             PlantedBug::WaitCountsAlone => (
                 "",

@@ -7,7 +7,7 @@ use shoal_client::{
     error::{CliError, each},
     query::{Filters, Target},
 };
-use shoal_options::recipient::Recipient;
+use shoal_options::recipient::{Recipient, Service};
 use shoal_scheduler::spec::FileSpec;
 
 use crate::{
@@ -81,10 +81,15 @@ pub(crate) async fn run(session: &mut Session, command: NotifyCommand) -> Result
                 let written = session.client.post("/secrets/create", Some(&spec)).await?;
                 session.warn(&written)?;
             }
-            session.out.line(&format!(
-                "The alarms of all machines go there from now on. Its id is {:08x}",
-                recipient.digest()
-            ))
+            let promise = match recipient.service() {
+                Service::Heartbeat => {
+                    "It is called twice a minute from now on, while there is no alarm"
+                }
+                _ => "The alarms of all machines go there from now on",
+            };
+            session
+                .out
+                .line(&format!("{promise}. Its id is {:08x}", recipient.digest()))
         }
         NotifyCommand::Ls(list) => {
             let rows = all.iter().map(|one| {

@@ -113,6 +113,7 @@ fn place_of(app: &AppStatus) -> String {
 fn state_of(app: &AppStatus) -> String {
     match app.desired {
         0 => app.state.clone(),
+        _ if app.state == "frozen" => app.state.clone(),
         desired => format!("{} of {desired} running", app.running),
     }
 }

@@ -1,6 +1,9 @@
 //! Finds the last failure of each slot, and says in words what it means.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use crate::{
     task::{ServiceId, Slot, TaskReport, TaskState},
@@ -53,22 +56,39 @@ pub fn in_zone<'a>(
             .or_default()
             .push(task);
     }
-    let failures = slots.into_iter().filter_map(|((service, slot, _), tasks)| {
-        // The status of a single command is a matter for whoever has typed it.
-        let known = view
-            .services
-            .get(&service)
-            .filter(|one| !one.spec.is_one_off())?;
-        let exists = !matches!(slot, Slot::Number(number) if number > known.spec.mode.slots());
-        Some((
-            (service, slot),
-            of_slot(known, &tasks, now).filter(|_| exists)?,
-        ))
-    });
+    let failures = slots
+        .into_iter()
+        .filter_map(|((service, slot, zone), tasks)| {
+            // The status of a single command is a matter for whoever has typed it.
+            let known = view
+                .services
+                .get(&service)
+                .filter(|one| !one.spec.is_one_off())?;
+            let exists = !matches!(slot, Slot::Number(number) if number > known.spec.mode.slots());
+            let mut failure = of_slot(known, &tasks, now).filter(|_| exists)?;
+            // Nothing follows a failure in a slot that is no longer needed, as on a drained machine.
+            failure.is_failing = failure.is_failing
+                && (failure.successor.is_some() || !lacks_nothing(view, known, zone));
+            Some(((service, slot), failure))
+        });
     // Of the zones that have a slot, one in which it still fails counts.
     let mut failures = Vec::from_iter(failures);
     failures.sort_by_key(|(_, failure)| failure.is_failing);
     failures.into_iter().collect()
+}
+
+/// Whether a service runs all its tasks, or has done its work. `zone`: the one that counts, if the service runs in each.
+fn lacks_nothing(view: &ClusterView, service: &ServiceView, zone: Option<&str>) -> bool {
+    if let Some(job) = service.job {
+        return job.completed > 0 && job.failed == 0;
+    }
+    let running = view.tasks.values().filter(|task| {
+        (task.report.service, task.report.state) == (service.id, TaskState::Running)
+            && is_believed(view, task)
+            && zone.is_none_or(|zone| view.zone_of(task.node) == zone)
+    });
+    let slots = BTreeSet::from_iter(running.map(|task| task.report.slot));
+    slots.len() as u64 >= service.desired_tasks
 }
 
 /// Whether the task's node is alive, and may run its service.
@@ -129,7 +149,7 @@ fn of_slot<'a>(
             || successor
                 .report
                 .ran_at
-                .is_some_and(|since| now.saturating_sub(since) >= needed)
+                .is_some_and(|since| now.abs_diff(since) >= needed)
     });
     Some(Failure {
         service,

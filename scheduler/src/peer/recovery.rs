@@ -80,6 +80,7 @@ impl Peer {
         overview.disagreement = viewing::warnings::difference(&self.known);
         overview.updates = upkeep::updates(&self.known.desired);
         overview.maintenance = upkeep::maintenance(&self.known.desired);
+        overview.planned = upkeep::planned_work(&self.known, &overview);
         let voters = self.voters().into_iter().flat_map(|all| all.members);
         overview.maintenance.absent_voters = voters
             .filter(|one| !one.can_vote)

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub use drill::{Drill, DrillSource};
 pub use findings::{DiskFault, Finding, OtherWriter};
-pub use overview::{CopiedData, DataOverview, MirrorState};
+pub use overview::{CopiedData, DataOverview, MirrorState, PlannedWork};
 use serde::{Deserialize, Serialize};
 
 use crate::observed::Persistence;

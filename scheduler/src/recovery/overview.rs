@@ -1,11 +1,15 @@
 //! The results of the rule for a whole cluster, as drivers and the API get them.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
+use shoal_membership::NodeId;
 
 use super::{Drill, Step};
-use crate::{app::Updates, maintenance::Maintenance, task::ServiceId};
+use crate::{app::Updates, maintenance::Maintenance, task::ServiceId, view::ClusterView};
 
 /// What happens to the data of a cluster, and what endangers it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +33,29 @@ pub struct DataOverview {
     /// The warning that other nodes have held another state of the cluster for minutes. Only drivers get this.
     #[serde(skip)]
     pub disagreement: Option<String>,
+    /// Only drivers get this.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub planned: PlannedWork,
+}
+
+/// The work in progress that interrupts apps on purpose.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlannedWork {
+    /// The machines that reboot, or are being upgraded.
+    pub machines: BTreeSet<NodeId>,
+    /// The services whose data moves, or whose app has an operation.
+    pub services: BTreeSet<ServiceId>,
+}
+
+impl PlannedWork {
+    /// Whether it may keep a service from running, or from getting its copies.
+    #[must_use]
+    pub fn explains(&self, view: &ClusterView, service: ServiceId) -> bool {
+        self.services.contains(&service) || self.machines.iter().any(|one| !view.is_distant(*one))
+    }
 }
 
 /// Volumes of one node that are copied and restored as a whole.
@@ -68,6 +95,9 @@ pub struct CopiedData {
     /// Whether its home has stopped for a reboot, and is expected back.
     #[serde(default)]
     pub awaits_reboot: bool,
+    /// Whether its tasks are frozen, because their leases have ended.
+    #[serde(default)]
+    pub is_frozen: bool,
     /// The time between two copies, if long pauses have made it longer than its setting.
     pub slowed_to: Option<Duration>,
     /// `None`: it is not mirrored.

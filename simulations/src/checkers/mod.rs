@@ -12,6 +12,7 @@ mod alone;
 mod bounded;
 mod can_run;
 mod cleared;
+mod conditions;
 mod copied;
 mod data;
 mod demand;
@@ -158,6 +159,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(copied::Copied),
         Box::new(mirrored::Mirrored::default()),
         Box::new(cleared::Cleared),
+        Box::new(conditions::Conditions),
     ]
 }
 

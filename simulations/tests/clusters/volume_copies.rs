@@ -315,7 +315,9 @@ fn a_slot_whose_machine_and_copies_were_removed_starts_empty_only_if_a_user_says
     world.boot(former);
     pass(&mut world, SECOND * 60);
     let lost = [keeper(&mut world), 0];
-    lost.into_iter().for_each(|one| world.cut_power(one));
+    for machine in lost {
+        world.cut_power(machine);
+    }
     for node in lost.map(|one| world.machines[one].id()) {
         ordered(&mut world, former, Order::RemoveNode { node, force: true });
     }

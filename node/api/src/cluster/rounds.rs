@@ -9,7 +9,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use shoal_api_types::objects::{RoundOrder, Status};
 use shoal_host::wall_time;
 use shoal_scheduler::{
-    maintenance::{self, Maintenance, Round, debian_architecture},
+    maintenance::{self, Round, debian_architecture},
     order::Order,
     view::{ClusterView, harmless},
 };
@@ -158,17 +158,11 @@ pub(crate) fn add_to_status(handle: &AgentHandle, status: &mut Status) {
     status.round.failure = state.failure(&view, &round).unwrap_or_default();
     status.round.progress = state.progress(&view, &round).unwrap_or_default();
     status.round.name = round.name();
-    status.alarms.extend(alarm(&view, &state));
+    status
+        .alarms
+        .extend(crate::monitor::events::stopped_round(&view, &state));
     let is_going = status.round.failure.is_empty() && !status.round.progress.is_empty();
     status
         .advice
         .extend(is_going.then(|| status.round.progress.clone()));
-}
-
-/// Says that the round has stopped, if it has.
-pub(crate) fn alarm(view: &ClusterView, state: &Maintenance) -> Option<String> {
-    let why = state.failure(view, &Round::of(&view.spec)?)?;
-    Some(format!(
-        "{why}. Order it again, or type: shoal machine cancel"
-    ))
 }

@@ -6,7 +6,7 @@ use shoal_api_types::protection::DataState;
 use shoal_scheduler::{
     recovery::{CopiedData, DataOverview},
     sites::SiteState,
-    task::{ServiceId, TaskState},
+    task::TaskState,
     view::{ClusterView, CopiesView, NodeStatus, ServiceView},
 };
 
@@ -24,25 +24,11 @@ pub(super) struct Facts<'a> {
 }
 
 impl Facts<'_> {
-    pub(super) fn app_of(&self, service: ServiceId) -> Option<&str> {
-        let spec = &self.view.services.get(&service)?.spec;
-        Some(spec.stack().unwrap_or(&spec.name))
-    }
-
-    /// The name of a slot in the subjects of alarms.
-    pub(super) fn slot_of(&self, copies: &CopiesView) -> Option<String> {
-        let name = &self.view.services.get(&copies.service)?.spec.name;
-        Some(format!(
-            "{name}.{}",
-            self.view.slot_on(copies.service, copies.slot, copies.home?)
-        ))
-    }
-
     pub(super) fn copies_of(&self, slot: &str) -> Option<&CopiesView> {
         self.view
             .copies
             .iter()
-            .find(|one| self.slot_of(one).as_deref() == Some(slot))
+            .find(|one| self.view.slot_of(one).as_deref() == Some(slot))
     }
 
     pub(super) fn copied(&self, copies: &CopiesView) -> Option<&CopiedData> {
@@ -72,18 +58,16 @@ impl Facts<'_> {
             .is_some_and(|(name, report)| report.unchanged.contains(name))
     }
 
+    /// The time between two copies.
+    pub(super) fn interval(&self, copies: &CopiesView) -> Option<Duration> {
+        let settings = self.view.services.get(&copies.service)?.spec.copies();
+        let slowed = self.copied(copies).and_then(|data| data.slowed_to);
+        slowed.or(settings.map(|settings| settings.every))
+    }
+
     /// Whether the data changes, and even its newest copy is much older than it should be.
     pub(super) fn is_late(&self, copies: &CopiesView) -> bool {
-        let every = self
-            .view
-            .services
-            .get(&copies.service)
-            .and_then(|one| one.spec.copies())
-            .map(|settings| settings.every);
-        let every = self
-            .copied(copies)
-            .and_then(|data| data.slowed_to)
-            .or(every);
+        let every = self.interval(copies);
         let age = copies
             .kept
             .first()
@@ -92,17 +76,6 @@ impl Facts<'_> {
             && age
                 .zip(every)
                 .is_some_and(|(age, every)| age > every.saturating_mul(2).saturating_add(GRACE))
-    }
-
-    pub(super) fn has_damage(&self, copies: &CopiesView) -> bool {
-        let mut checks = copies.kept.iter().filter_map(|copy| {
-            self.data
-                .reports
-                .get(&copy.node)?
-                .copies
-                .get(self.data.repositories.get(&copy.id)?)
-        });
-        checks.any(|check| check.is_damaged)
     }
 
     /// Whether a service has all its tasks, or has done its work.

@@ -1,9 +1,7 @@
-//! The released type of alarms' subjects. It can't grow, so it lacks those of later alarms.
+//! The released type of alarms' subjects. It can't grow, so one of its subjects stands for several of today's.
 
 use serde::{Deserialize, Serialize};
-use shoal_scheduler::task::ServiceId;
-
-use super::alarms;
+use shoal_scheduler::{condition, task::ServiceId};
 
 /// What an alarm is about. Alarms are shown in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,7 +30,7 @@ pub enum Subject {
     Restore(String, u64),
 }
 
-impl From<Subject> for alarms::Subject {
+impl From<Subject> for condition::Subject {
     fn from(subject: Subject) -> Self {
         match subject {
             Subject::Node(id) => Self::Node(id),
@@ -50,21 +48,25 @@ impl From<Subject> for alarms::Subject {
     }
 }
 
-impl alarms::Subject {
-    pub(super) fn released(&self) -> Option<Subject> {
-        Some(match self.clone() {
-            Self::Node(id) => Subject::Node(id),
-            Self::Disk(id) => Subject::Disk(id),
-            Self::Engine(id) => Subject::Engine(id),
-            Self::Service(id) => Subject::Service(id),
-            Self::Address(zone, address) => Subject::Address(zone, address),
-            Self::Site(url) => Subject::Site(url),
-            Self::SiteWarning(url) => Subject::SiteWarning(url),
-            Self::Copies(slot) => Subject::Copies(slot),
-            Self::Image(name) => Subject::Image(name),
-            Self::Backups => Subject::Backups,
-            Self::Restore(slot, at) => Subject::Restore(slot, at),
-            Self::State => return None,
+impl Subject {
+    /// `None`: no release had such an alarm.
+    pub(crate) fn of(subject: &condition::Subject) -> Option<Self> {
+        use condition::Subject as Now;
+        Some(match subject.clone() {
+            Now::Node(id) => Self::Node(id),
+            Now::Disk(id) => Self::Disk(id),
+            Now::Engine(id) => Self::Engine(id),
+            Now::Service(id) | Now::OtherWriter(id) => Self::Service(id),
+            Now::Address(zone, address) => Self::Address(zone, address),
+            Now::Site(url) => Self::Site(url),
+            Now::SiteWarning(url) => Self::SiteWarning(url),
+            Now::Copies(slot) | Now::CopyDamage(slot) | Now::Room(slot) | Now::Drill(slot) => {
+                Self::Copies(slot)
+            }
+            Now::Image(name) => Self::Image(name),
+            Now::Backups | Now::BackupDamage | Now::BackupDrill(_) => Self::Backups,
+            Now::Restore(slot, at) => Self::Restore(slot, at),
+            Now::State => return None,
         })
     }
 }

@@ -10,18 +10,21 @@ use std::{
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    condition::Subject,
     spec::ServiceSpec,
     task::FileId,
     view::{ClusterView, NodeStatus, NodeView},
 };
 use tokio::time::Instant;
 
-use super::{alarms::Subject, events::Topic, message::News};
+use super::{all_clear, events::Topic, message::News};
 
 /// The delay before a message is sent. It gives the nodes time to agree on the sender.
 const DELAY: Duration = Duration::from_secs(5);
 /// If a sender is found dead within this time, it may not have sent the message. A death takes up to 15 seconds to notice.
 const HANDOVER: Duration = Duration::from_secs(15);
+/// If an alarm begins again within this time after its end, it must then be over for as long before the recipient hears of that.
+const RELAPSE: Duration = Duration::from_secs(600);
 /// The maximum number of alarms in one message. The others follow in the next.
 const LINES_MAX: usize = 8;
 
@@ -36,6 +39,8 @@ pub(super) struct Deliveries {
     pending_since: BTreeMap<Topic, Instant>,
     /// Recent alarms that another node should have sent. This node sends them if that node dies.
     delegated: BTreeMap<Topic, (NodeId, Instant)>,
+    /// When the alarms have ended that were over a short while ago, also if they are open again.
+    ended_at: BTreeMap<Topic, Instant>,
 }
 
 impl Deliveries {
@@ -45,8 +50,10 @@ impl Deliveries {
     }
 
     /// Records that a node has sent the beginning or the end of an alarm.
-    pub(super) fn record(&mut self, sender: NodeId, news: &News) {
+    pub(super) fn record(&mut self, sender: NodeId, news: &News, now: Instant) {
         self.pending_since.remove(&news.topic);
+        self.ended_at
+            .extend((!news.is_bad).then(|| (news.topic.clone(), now)));
         match news.is_bad {
             true => self
                 .open
@@ -75,6 +82,8 @@ impl Deliveries {
         });
         self.open
             .retain(|topic, _| !topic.is_event() || alarms.contains_key(topic));
+        self.ended_at
+            .retain(|topic, at| self.open.contains_key(topic) || now - *at < RELAPSE);
         let all = alarms.keys().chain(self.open.keys());
         let differing: BTreeSet<Topic> = all
             .filter(|one| alarms.contains_key(one) != self.open.contains_key(one))
@@ -84,30 +93,24 @@ impl Deliveries {
             .retain(|topic, _| differing.contains(topic));
         let mut due = Vec::new();
         for topic in differing {
-            if now - *self.pending_since.entry(topic.clone()).or_insert(now) < DELAY
+            let comes_and_goes = !alarms.contains_key(&topic) && self.ended_at.contains_key(&topic);
+            let delay = if comes_and_goes { RELAPSE } else { DELAY };
+            if now - *self.pending_since.entry(topic.clone()).or_insert(now) < delay
                 || due.len() >= LINES_MAX
             {
                 continue;
             }
             let (earlier, old) = self.open.get(&topic).cloned().unwrap_or_default();
-            let secret = self.secret.and_then(|id| view.secrets.get(&id));
-            let has_address = |node: &NodeView| {
-                node.facts.notifies.contains(&digest)
-                    || secret.is_some_and(|one| {
-                        one.readers.contains(&node.id)
-                            && !node.facts.lacks_level(ServiceSpec::RECOVERY_LEVEL)
-                    })
-            };
             let sender = sender(
                 view,
-                has_address,
+                (digest, self.secret),
                 earlier.parse().ok(),
                 topic.subject().and_then(Subject::dead_node),
             );
             let text = alarms
                 .get(&topic)
                 .cloned()
-                .or_else(|| Some(topic.subject()?.all_clear(view, &old)))
+                .or_else(|| Some(all_clear::sentence(view, topic.subject()?, &old)))
                 .unwrap_or_default();
             let news = News {
                 is_bad: alarms.contains_key(&topic),
@@ -115,13 +118,15 @@ impl Deliveries {
                 text,
             };
             // The slots of several apps may get one alarm at different moments.
-            let is_known = matches!(news.topic, Topic::Alarm(Subject::Copies(_)))
-                && self.open.values().any(|(_, text)| *text == news.text);
+            let is_known = matches!(
+                news.topic,
+                Topic::Alarm(Subject::Copies(_) | Subject::Room(_))
+            ) && self.open.values().any(|(_, text)| *text == news.text);
             if sender == view.this_node && !is_known {
                 due.push(news);
                 continue;
             }
-            self.record(sender, &news);
+            self.record(sender, &news, now);
             self.delegated
                 .extend(news.is_bad.then_some((news.topic, (sender, now))));
         }
@@ -129,14 +134,27 @@ impl Deliveries {
     }
 }
 
+/// The node that speaks first to the recipient with this digest and secret.
+pub(super) fn first_sender(view: &ClusterView, digest: u32, secret: Option<FileId>) -> NodeId {
+    sender(view, (digest, secret), None, None)
+}
+
 /// The node that sends a message. Workers send only if no manager can, because a worker could stay silent on purpose.
 /// The head office comes first, because a shop does not hear of the troubles of other shops.
 fn sender(
     view: &ClusterView,
-    has_address: impl Fn(&NodeView) -> bool,
+    (digest, secret): (u32, Option<FileId>),
     preferred: Option<NodeId>,
     except: Option<NodeId>,
 ) -> NodeId {
+    let secret = secret.and_then(|id| view.secrets.get(&id));
+    let has_address = |node: &NodeView| {
+        node.facts.notifies.contains(&digest)
+            || secret.is_some_and(|one| {
+                one.readers.contains(&node.id)
+                    && !node.facts.lacks_level(ServiceSpec::RECOVERY_LEVEL)
+            })
+    };
     let nodes = view.nodes.values().filter(|node| Some(node.id) != except);
     let able = nodes.filter(|node| {
         node.id == view.this_node || (node.status == NodeStatus::Ready && has_address(node))
@@ -157,7 +175,7 @@ fn sender(
 mod tests {
     use shoal_samples as samples;
 
-    use super::{super::alarms, *};
+    use super::*;
 
     /// What node 3 sends after the delay, while these nodes are down.
     fn sent(told: &mut Deliveries, down: &[u8], now: &mut Instant) -> Vec<String> {
@@ -173,16 +191,31 @@ mod tests {
             };
             view.nodes.insert(node.id, node);
         }
-        let alarms = alarms::current(&view, &BTreeMap::new(), Duration::ZERO).into_iter();
-        let alarms = alarms
-            .map(|(subject, text)| (Topic::Alarm(subject), text))
-            .collect();
-        assert!(told.take_due(&view, &alarms, 7, *now).is_empty());
+        let dead = (view.nodes.values()).filter(|node| node.status == NodeStatus::Down);
+        let alarms = BTreeMap::from_iter(dead.map(|node| {
+            let topic = Topic::Alarm(Subject::Node(node.id.to_string()));
+            (topic, format!("{} is down", node.hostname))
+        }));
+        let mut due = told.take_due(&view, &alarms, 7, *now);
+        assert!(due.iter().all(|news| !news.is_bad));
         *now += DELAY;
-        let due = told.take_due(&view, &alarms, 7, *now);
+        due = told.take_due(&view, &alarms, 7, *now);
         due.iter()
-            .for_each(|news| told.record(view.this_node, news));
+            .for_each(|news| told.record(view.this_node, news, *now));
         due.into_iter().map(|news| news.text).collect()
+    }
+
+    #[test]
+    fn a_machine_that_comes_and_goes_is_back_only_when_it_stays() {
+        let (mut told, mut now, mut all) = (Deliveries::default(), Instant::now(), Vec::new());
+        for _ in 0..20 {
+            all.extend(sent(&mut told, &[1, 2], &mut now));
+            all.extend(sent(&mut told, &[1], &mut now));
+        }
+        all.retain(|text| text.starts_with("pi-2"));
+        assert_eq!(all, ["pi-2 is down", "pi-2 is back", "pi-2 is down"]);
+        now += RELAPSE;
+        assert_eq!(sent(&mut told, &[1], &mut now), ["pi-2 is back"]);
     }
 
     #[test]

@@ -10,15 +10,15 @@ use std::{
 use nix::sys::{stat::stat, statvfs::statvfs};
 use shoal_api_types::objects::Disk;
 use shoal_runtime::docker::{EngineClient, image_folder};
+use shoal_scheduler::condition::NEARLY_FULL_PERCENT;
 use tokio::{
     sync::{Semaphore, watch},
     time::timeout,
 };
 
-/// A disk is nearly full if more than this is used, and less than [`ROOM_MIN`] is free.
-pub(super) const NEARLY_FULL_PERCENT: u64 = 90;
-/// It counts as nearly full until less than this is used, so that the alarm does not come and go.
+/// A disk counts as nearly full until less than this is used, so that the alarm does not come and go.
 const RECOVERED_PERCENT: u64 = 85;
+/// A disk with more room is never nearly full.
 const ROOM_MIN: u64 = 10 << 30;
 /// Time limit for a measurement. A disk may hang.
 const MEASURE_TIME_MAX: Duration = Duration::from_secs(2);

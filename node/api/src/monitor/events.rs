@@ -4,11 +4,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use shoal_scheduler::{
-    maintenance::{Round, Setting},
-    view::harmless,
+    condition::Subject,
+    maintenance::{Maintenance, Round, Setting},
+    view::{ClusterView, harmless},
 };
 
-use super::{alarms::Subject, apps::Facts};
+use super::apps::Facts;
 
 /// An older failure is no news for a new recipient.
 const NEWS_FOR: Duration = Duration::from_secs(86_400);
@@ -98,4 +99,12 @@ pub(super) fn current(
             .map(|(node, words)| (Event::Reboot(node.to_string()), words)),
     );
     all
+}
+
+/// Says that the round has stopped, if it has.
+pub(crate) fn stopped_round(view: &ClusterView, state: &Maintenance) -> Option<String> {
+    let why = state.failure(view, &Round::of(&view.spec)?)?;
+    Some(format!(
+        "{why}. Order it again, or type: shoal machine cancel"
+    ))
 }

@@ -38,7 +38,7 @@ pub(super) fn request(
     )
 }
 
-pub(crate) async fn deliver(
+pub(super) async fn deliver(
     recipient: &Recipient,
     request: Request<String>,
 ) -> Result<(), http_client::BoxError> {
@@ -51,8 +51,17 @@ pub(crate) async fn deliver(
     }
 }
 
+/// For a heartbeat address, this is a usual call.
+pub(crate) async fn send_test(
+    recipient: &Recipient,
+    sender: &str,
+) -> Result<(), http_client::BoxError> {
+    let test = ("test", "This is a test. Alarms will arrive like this.");
+    deliver(recipient, request_with(recipient, sender, &[test], false)?).await
+}
+
 /// `events`: the kind and the text of each line.
-pub(crate) fn request_with(
+fn request_with(
     recipient: &Recipient,
     sender: &str,
     events: &[(&str, &str)],
@@ -82,6 +91,7 @@ pub(crate) fn request_with(
             json!({"text": signed.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"), "mrkdwn": false})
         }
         Service::Discord => json!({"content": signed, "allowed_mentions": {"parse": []}}),
+        Service::Heartbeat => return Request::get(recipient.uri()).body(String::new()),
         Service::Mail => return request.body(signed),
         // On Android, a priority of 4 or more makes a sound.
         Service::Gotify => {
@@ -108,7 +118,7 @@ mod tests {
     #[test]
     fn each_service_gets_its_own_form_and_no_markup() {
         let news = [News {
-            topic: Topic::Alarm(crate::monitor::alarms::Subject::Node(String::new())),
+            topic: Topic::Alarm(shoal_scheduler::condition::Subject::Node(String::new())),
             text: "<!here> is down".into(),
             is_bad: true,
         }];

@@ -4,30 +4,28 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
-pub(crate) mod alarms;
+mod all_clear;
 mod apps;
 mod changes;
 mod compat;
-mod data_alarms;
+mod conditions;
 mod deliveries;
 mod disks;
-mod events;
+pub(crate) mod events;
 pub mod failures;
+mod heartbeat;
 pub(crate) mod incidents;
 mod machine;
 mod mail;
 pub(crate) mod message;
 mod notifier;
 pub(crate) mod paths;
-mod patience;
-mod promises;
 mod recorder;
-mod site_alarms;
+mod room;
 mod task_usage;
 pub mod timeline;
 pub mod usage;
 pub(crate) mod words;
-mod zone_alarms;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use shoal_host::{http_client, replace::replace};
-use shoal_options::recipient::Recipient;
+use shoal_options::recipient::{Recipient, Service};
 use shoal_scheduler::{
     task::FileId,
     view::{ClusterView, NodeStatus},
@@ -14,8 +14,8 @@ use tokio::{
 };
 
 use super::{
-    alarms::Subject, deliveries::Deliveries, events::Topic, failures::node_name, message,
-    message::News, promises, recorder::Observations,
+    deliveries::Deliveries, events::Topic, failures::node_name, heartbeat, message, message::News,
+    recorder::Observations,
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -40,6 +40,9 @@ impl Notifier {
 
     /// `secret`: the one with the address, if it is the cluster's.
     pub(crate) async fn run_among(mut self, secret: Option<FileId>) {
+        if self.recipient.service() == Service::Heartbeat {
+            return heartbeat::run(&self.recipient, secret, self.view, self.observations).await;
+        }
         let digest = self.recipient.digest();
         let file = self.data_dir.join(format!("notified-{digest:08x}.json"));
         let stored: Vec<_> =
@@ -49,20 +52,10 @@ impl Notifier {
         deliveries.open.extend(stored);
         deliveries.secret = secret;
         let (mut pause, mut has_waited) = (LOOK_EVERY, false);
-        let mut breaches = promises::Breaches::new();
         while deliveries.is_busy() || self.observations.changed().await.is_ok() {
             let observed = self.observations.borrow_and_update().clone();
             let (view, told) = (self.view.borrow().clone(), observed.told());
             let before = deliveries.open.clone();
-            // If a machine's death has made it worse, the story of that says enough for now.
-            let is_covered = |subject: &Subject| matches!(subject, Subject::Copies(slot) if told.covered.contains(slot));
-            let covered: promises::Breaches;
-            (covered, breaches) = breaches
-                .into_iter()
-                .partition(|(subject, _)| is_covered(subject));
-            for subject in promises::worsened(&breaches, &observed.breaches, &told.sent) {
-                deliveries.open.remove(&Topic::Alarm(subject.clone()));
-            }
             let alarms = told
                 .sent
                 .into_iter()
@@ -72,8 +65,6 @@ impl Notifier {
                 .into_iter()
                 .map(|(event, text)| (Topic::Event(event), text));
             let alarms = alarms.chain(events).collect();
-            breaches = observed.breaches;
-            breaches.extend(covered);
             let news = deliveries.take_due(&view, &alarms, digest, Instant::now());
             if !news.is_empty() && !has_waited && self.wait_if_alone().await {
                 has_waited = true;
@@ -84,7 +75,7 @@ impl Notifier {
                 Ok(()) => {
                     pause = LOOK_EVERY;
                     news.iter()
-                        .for_each(|one| deliveries.record(view.this_node, one));
+                        .for_each(|one| deliveries.record(view.this_node, one, Instant::now()));
                 }
                 Err(error) => {
                     pause = RETRY_MAX.min(pause * 2);

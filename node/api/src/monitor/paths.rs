@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_net::balancer::Blockage;
 use shoal_scheduler::{
+    condition::Cause,
     spec::PublishMode,
     view::{ClusterView, NodeStatus, NodeView, ServiceView, range_troubles},
 };
@@ -64,8 +65,8 @@ pub(crate) fn warnings(view: &ClusterView) -> Vec<String> {
     sentences.collect()
 }
 
-/// The alarm of a service that has a task behind such a firewall, or a port that is closed on all machines.
-pub(super) fn alarm(view: &ClusterView, service: &ServiceView) -> Option<String> {
+/// Whether a service has a task behind such a firewall, or a port that is closed on all machines.
+pub(super) fn obstacle(view: &ClusterView, service: &ServiceView) -> Option<Cause> {
     let name = &service.spec.name;
     let blocked = ready(view).find_map(|node| {
         let words =
@@ -74,7 +75,11 @@ pub(super) fn alarm(view: &ClusterView, service: &ServiceView) -> Option<String>
             .tasks
             .values()
             .any(|task| task.node == node.id && task.report.service == service.id && task.serves());
-        has_task.then(|| format!("{name} is cut off on {}: {words:.300}", node.hostname))
+        has_task.then(|| Cause::CutOff {
+            service: name.clone(),
+            machine: node.hostname.clone(),
+            words,
+        })
     });
     let mut ports = service
         .ports
@@ -88,10 +93,10 @@ pub(super) fn alarm(view: &ClusterView, service: &ServiceView) -> Option<String>
                     .iter()
                     .any(|one| one.is_of_port() && (one.port, one.protocol) == (number, protocol))
             });
-            is_closed.then(|| {
-                format!(
-                    "{name} can't be reached: port {number}/{protocol} is closed on all machines. An admin's `shoal status` says why"
-                )
+            is_closed.then(|| Cause::PortClosed {
+                service: name.clone(),
+                port: number,
+                protocol,
             })
         })
     })

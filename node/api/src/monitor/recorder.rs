@@ -3,13 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use shoal_api_types::{
-    protection::{DataState, Protection, schedule_secret},
+    protection::{DataState, schedule_secret},
     restoring,
 };
 use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_runtime::BoxFuture;
 use shoal_scheduler::{
+    condition::{Alarms, OpenAlarms, ROOM_PLANNED_EVERY, Subject},
     floating::AddressView,
     recovery::DataOverview,
     registry::Key,
@@ -24,17 +25,14 @@ use tokio::{
 };
 
 use super::{
-    ZonesReply,
-    alarms::{self, Alarms, Subject},
+    ZonesReply, all_clear,
     apps::Facts,
     changes::{self, Change, Places},
-    data_alarms::DataAlarms,
+    conditions,
     failures::node_name,
     incidents::{Incidents, Told},
-    promises::{Breaches, Promises},
-    site_alarms::SiteAlarms,
+    room::Room,
     timeline::{Entry, Timeline},
-    zone_alarms::ZoneAlarms,
 };
 
 /// The minimum pause between two views. It grows by this much for every thousand tasks.
@@ -52,14 +50,15 @@ pub struct Observations {
     pub(crate) deaths: u64,
     /// Restarts of this node's tasks.
     pub restarts: BTreeMap<ServiceId, u64>,
-    /// What is wrong now, without the alarms that the released `Subject` cannot name.
+    /// What is wrong now, as far as the released `Subject` can name it.
     pub alarms: BTreeMap<super::Subject, String>,
     /// All that is wrong now.
     pub(crate) current: Alarms,
     pub(crate) sites: Vec<SiteState>,
     /// `None`: no recorder has looked yet.
     told: Option<Told>,
-    pub(super) breaches: Breaches,
+    /// Whether a recorder has looked, and `shoal status` shows no alarm.
+    pub(super) is_well: bool,
 }
 
 impl Observations {
@@ -73,19 +72,17 @@ impl Observations {
     }
 }
 
-/// The parts that find alarms, with what they remember.
+/// What the recorder remembers about alarms.
 #[derive(Default)]
 struct Watchers {
-    zones: ZoneAlarms,
-    data: DataAlarms,
-    sites: SiteAlarms,
-    promises: Promises,
+    room: Room,
+    open: OpenAlarms,
     incidents: Incidents,
 }
 
 impl Watchers {
     /// After how long the alarms may change even if the view does not.
-    fn pause(&self, facts: &Facts<'_>, alarms: &Alarms) -> Duration {
+    fn pause(&self, facts: &Facts<'_>) -> Duration {
         let view = facts.view;
         let is_waiting = view
             .troubles(Duration::MAX)
@@ -95,18 +92,13 @@ impl Watchers {
                 .services
                 .values()
                 .any(|one| restoring::is_stopped(&one.spec))
-            || alarms
-                .keys()
-                .any(|subject| matches!(subject, Subject::Service(_)))
-            || self.data.is_waiting()
-            || self.sites.is_waiting()
-            || self.promises.is_waiting()
-            || self.incidents.is_waiting(facts.now)
-            || (self.zones.is_waiting() && view.uses_zones());
+            || (self.open.alarms().keys()).any(|subject| matches!(subject, Subject::Service(_)))
+            || self.open.is_waiting()
+            || self.incidents.is_waiting(facts.now);
         if is_waiting {
             RECOVERY_CHECK_EVERY
         } else if !view.copies.is_empty() {
-            super::promises::PLAN_EVERY
+            ROOM_PLANNED_EVERY
         } else if !facts.sites.is_empty() || schedule_secret(view).is_some() {
             CLOCK_CHECK_EVERY
         } else {
@@ -162,14 +154,18 @@ impl Recorder {
     ) {
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
-        let (mut places, mut alarms, mut of) = (
-            Places::default(),
-            self.earlier_alarms(),
-            Watchers::default(),
-        );
+        let mut alarms = self.timeline.open_alarms(before.cluster).await;
+        let mut places = Places::default();
+        let mut of = Watchers {
+            open: OpenAlarms::resume(alarms.clone()),
+            ..Watchers::default()
+        };
         loop {
             let (view, now) = (self.view.borrow_and_update().clone(), wall_time::now());
-            let overview = overviews.borrow().clone();
+            let mut overview = overviews.borrow().clone();
+            // An overdue reboot explains nothing any more.
+            (overview.planned.machines)
+                .retain(|node| !alarms.contains_key(&Subject::Node(node.to_string())));
             let data = self.data.borrow().clone();
             let sites = sites::states(&view, &self.certificates.borrow_and_update(), now);
             let facts = Facts {
@@ -179,47 +175,23 @@ impl Recorder {
                 sites: &sites,
                 now,
             };
-            let mut failed_before = alarms.clone();
-            failed_before.retain(|subject, _| !of.promises.breaches.contains_key(subject));
-            let mut current = of.promises.current(&facts, storage.as_ref(), &alarms).await;
-            current.extend(alarms::current(&view, &alarms, now));
-            if view.uses_zones() {
-                current.extend(
-                    of.zones
-                        .current(&view, &states_of(&zones).await, &alarms, now),
-                );
-            }
-            current.extend(
-                overview
-                    .other_writers
-                    .iter()
-                    .map(|(service, words)| (Subject::Service(*service), words.clone())),
-            );
-            current.extend((overview.disagreement.clone()).map(|words| (Subject::State, words)));
-            let mut protection = Protection::of(&view, &data, None, now.as_secs());
-            super::data_alarms::drop_consequences(
-                &mut protection,
-                &view,
-                &overview.copied,
-                &current,
-            );
-            let failing = of.data.current(&view, &protection, &failed_before, now);
-            of.promises
-                .breaches
-                .retain(|subject, _| !failing.contains_key(subject));
-            current.extend(failing);
-            current.extend(
-                of.sites
-                    .current(&sites, &self.addresses.borrow(), &alarms, now),
-            );
-            let (told, limit) = (
-                of.incidents.tell(&facts, &current),
-                of.pause(&facts, &current),
-            );
+            let zones = match view.uses_zones() {
+                true => states_of(&zones).await,
+                false => Vec::new(),
+            };
+            let mut all = conditions::all(&facts, &zones, &self.addresses.borrow());
+            all.extend(of.room.conditions(&facts, storage.as_ref()).await);
+            of.open.follow(&view, all, now);
+            let current = of.open.alarms().clone();
+            let (told, limit) = (of.incidents.tell(&facts, &current), of.pause(&facts));
+            let is_well = told.shown.keys().all(Subject::is_event)
+                && super::events::stopped_round(&view, &overview.maintenance).is_none();
             self.observations.send_modify(|observed| {
-                (observed.sites, observed.told) = (sites, Some(told));
-                observed.breaches.clone_from(&of.promises.breaches);
+                (observed.sites, observed.told, observed.is_well) = (sites, Some(told), is_well);
             });
+            if !alarms.keys().eq(current.keys()) {
+                self.timeline.store_alarms(view.cluster, &current).await;
+            }
             let mut entries = alarm_entries(&view, &alarms, &current);
             self.count(&before, &view, &entries, &current);
             for change in changes::between(&before, &view)
@@ -238,21 +210,6 @@ impl Recorder {
         }
     }
 
-    /// The alarms that had not ended when the agent stopped.
-    fn earlier_alarms(&self) -> Alarms {
-        let mut alarms = Alarms::new();
-        for entry in self.timeline.entries.borrow().iter() {
-            match &entry.alarm() {
-                Some(subject) if entry.kind == subject.kind(true) => {
-                    alarms.insert(subject.clone(), entry.text.clone())
-                }
-                Some(subject) => alarms.remove(subject),
-                None => None,
-            };
-        }
-        alarms
-    }
-
     async fn entry(&self, view: &ClusterView, change: Change) -> Entry {
         let author = match change.key {
             Some(key) => (self.author)(key).await,
@@ -269,7 +226,7 @@ impl Recorder {
         self.observations.send_modify(|counts| {
             counts.current.clone_from(alarms);
             counts.alarms = (alarms.iter())
-                .filter_map(|(subject, text)| Some((subject.released()?, text.clone())))
+                .filter_map(|(subject, text)| Some((super::Subject::of(subject)?, text.clone())))
                 .collect();
             counts.deaths += entries
                 .iter()
@@ -309,14 +266,13 @@ fn alarm_entries(view: &ClusterView, before: &Alarms, current: &Alarms) -> Vec<E
     let begun = current
         .iter()
         .filter(|(subject, _)| !before.contains_key(subject));
-    let begun =
-        begun.map(|(subject, text)| Entry::new(subject.kind(true), text, Some(subject.clone())));
+    let begun = begun.map(|(subject, text)| Entry::new(subject.kind(true), text, Some(subject)));
     let ended = before
         .iter()
         .filter(|(subject, _)| !current.contains_key(subject) && !subject.is_event())
         .map(|(subject, old)| {
-            let text = subject.all_clear(view, old);
-            Entry::new(subject.kind(false), &text, Some(subject.clone()))
+            let text = all_clear::sentence(view, subject, old);
+            Entry::new(subject.kind(false), &text, Some(subject))
         });
     begun.chain(ended).collect()
 }

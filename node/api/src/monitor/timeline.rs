@@ -12,12 +12,17 @@ use std::{
 use serde::{Deserialize, Serialize};
 use shoal_host::{replace::replace, wall_time};
 use shoal_membership::ClusterId;
-use shoal_scheduler::view::harmless;
+use shoal_scheduler::{
+    condition::{Alarms, Subject},
+    view::harmless,
+};
 use tokio::sync::watch;
 
-use super::{alarms::Subject, compat};
+use super::compat;
 
 const FILE: &str = "timeline.jsonl";
+/// Has the alarms that are open.
+const ALARMS_FILE: &str = "alarms.json";
 const KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
 const ENTRIES_MAX: usize = 1_000;
 /// The maximum length of an entry's text, in characters.
@@ -41,22 +46,19 @@ pub struct Entry {
 
 impl Entry {
     /// Something that happens now.
-    pub(super) fn new(kind: &str, text: &str, subject: Option<Subject>) -> Self {
+    pub(super) fn new(kind: &str, text: &str, subject: Option<&Subject>) -> Self {
         let text = harmless(text).chars().take(TEXT_MAX).collect();
         Self {
             time: wall_time::now().as_secs(),
             kind: kind.to_owned(),
             text,
-            subject: subject.and_then(|one| one.released()),
+            subject: subject.and_then(compat::Subject::of),
         }
     }
 
-    /// The subject of the alarm that begins or ends with this entry.
+    /// The subject of the alarm that begins or ends with this entry, as far as the released type tells.
     pub(crate) fn alarm(&self) -> Option<Subject> {
-        let is_state = [true, false]
-            .iter()
-            .any(|begins| self.kind == Subject::State.kind(*begins));
-        (self.subject.clone().map(Subject::from)).or(is_state.then_some(Subject::State))
+        self.subject.clone().map(Subject::from)
     }
 
     fn is_recent(&self) -> bool {
@@ -104,6 +106,36 @@ impl Timeline {
                 .filter(|(of, _)| *of == cluster)
                 .map(|(_, entry)| entry),
         );
+    }
+
+    /// The alarms that had not ended when the agent stopped. Earlier releases kept them only in the timeline.
+    pub(super) async fn open_alarms(&self, cluster: ClusterId) -> Alarms {
+        let bytes = tokio::fs::read(self.file.with_file_name(ALARMS_FILE)).await;
+        let stored = serde_json::from_slice::<(String, Vec<_>)>(&bytes.unwrap_or_default());
+        if let Ok((of, alarms)) = stored
+            && of == cluster.to_string()
+        {
+            return alarms.into_iter().collect();
+        }
+        let mut alarms = Alarms::new();
+        for entry in self.entries.borrow().iter() {
+            match entry.alarm() {
+                Some(one) if entry.kind == one.kind(true) => alarms.insert(one, entry.text.clone()),
+                Some(one) => alarms.remove(&one),
+                None => None,
+            };
+        }
+        alarms
+    }
+
+    /// If the disk fails, the agent's next run may note an alarm again.
+    pub(super) async fn store_alarms(&self, cluster: ClusterId, alarms: &Alarms) {
+        let file = self.file.with_file_name(ALARMS_FILE);
+        let json = serde_json::json!([cluster.to_string(), Vec::from_iter(alarms)]).to_string();
+        let storing = tokio::task::spawn_blocking(move || replace(&file, json.as_bytes()));
+        if let Ok(Err(error)) = storing.await {
+            tracing::debug!(%error, "can't write the open alarms to the disk");
+        }
     }
 
     fn keep(&self, new: impl Iterator<Item = Entry>) {

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_scheduler::{
+    condition::Subject,
     recovery::{CopiedData, DataOverview},
     view::{ClusterView, CopiesView},
 };
 
-use crate::monitor::{alarms::Subject, failures::node_name, incidents::Told, words::listed};
+use crate::monitor::{failures::node_name, incidents::Told, words::listed};
 
 /// After so many seconds, going back to replaced data would lose more than it brings.
 const SET_ASIDE_SHOWN_FOR: u64 = 86_400;

@@ -9,6 +9,7 @@ use crate::{
         body::{self, RawText},
         error::ApiError,
     },
+    monitor::message,
     watching::recipients,
 };
 
@@ -27,7 +28,7 @@ pub(crate) async fn test(
     };
     let mut results = Vec::new();
     for recipient in all {
-        let error = recipients::send_test(&recipient, &handle.agent.hostname)
+        let error = message::send_test(&recipient, &handle.agent.hostname)
             .await
             .err();
         results.push((

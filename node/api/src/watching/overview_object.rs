@@ -8,6 +8,7 @@ use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_scheduler::spec::ServiceSpec;
 use shoal_scheduler::{
+    condition::Subject,
     task::{ServiceId, Slot, TaskState},
     view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView},
 };
@@ -15,7 +16,6 @@ use shoal_scheduler::{
 use crate::{
     backend::handle::AgentHandle,
     monitor::{
-        alarms::Subject,
         failures,
         failures::{Failure, node_name, slot_name},
         usage::Usage,
@@ -65,7 +65,7 @@ pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
     });
     let told = handle.monitor.observations.borrow().told();
     let [mut alarms, mut warnings] = super::notices::split(told.shown.clone());
-    alarms.extend(crate::cluster::rounds::alarm(
+    alarms.extend(crate::monitor::events::stopped_round(
         &view,
         &handle.recovery().maintenance,
     ));

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_api_types::apps::{NOTIFY_LABEL, labelled_secrets};
-use shoal_host::http_client::BoxError;
 use shoal_options::recipient::Recipient;
 use shoal_scheduler::{
     task::FileId,
@@ -12,7 +11,7 @@ use shoal_scheduler::{
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::backend::handle::Handle;
-use crate::monitor::{Notifier, message};
+use crate::monitor::Notifier;
 
 fn readable(view: &ClusterView) -> impl Iterator<Item = &FileView> {
     labelled_secrets(view, NOTIFY_LABEL)
@@ -38,19 +37,6 @@ pub(crate) async fn of_cluster(handle: &Handle) -> BTreeMap<FileId, Recipient> {
         }
     }
     all
-}
-
-pub(crate) async fn send_test(recipient: &Recipient, sender: &str) -> Result<(), BoxError> {
-    message::deliver(
-        recipient,
-        message::request_with(
-            recipient,
-            sender,
-            &[("test", "This is a test. Alarms will arrive like this.")],
-            false,
-        )?,
-    )
-    .await
 }
 
 /// Sends messages to the addresses of the cluster, and to this node's `own`, until it is dropped.

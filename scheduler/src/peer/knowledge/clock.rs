@@ -7,7 +7,7 @@ use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use shoal_membership::Now;
 
-use crate::task::TaskReport;
+use crate::task::{TaskReport, TaskState};
 
 /// The beginning of 2020. Shoal is younger, so a clock that shows an earlier time was never set.
 const SET_CLOCKS_FROM: Duration = Duration::from_secs(1_577_836_800);
@@ -92,11 +92,13 @@ impl Clock {
         report: &Arc<TaskReport>,
         seen: Option<Duration>,
     ) -> Arc<TaskReport> {
-        if !self.is_nonsense(report.state_at.min(report.created_at)) {
+        let since = seen.map_or(self.started_at, |at| self.wall_at(at));
+        // With a start from a clock that is ahead, a task would not count as recovered until this clock has caught up.
+        let latest = seen.map_or(self.now.wall, |_| since);
+        let is_ahead = report.state == TaskState::Running && report.ran_at > Some(latest);
+        if !is_ahead && !self.is_nonsense(report.state_at.min(report.created_at)) {
             return report.clone();
         }
-        let age = seen.map(|since| self.now.monotonic.saturating_sub(since));
-        let since = age.map_or(self.started_at, |age| self.now.wall.saturating_sub(age));
         let believable = |at: Duration| match self.is_nonsense(at) {
             true => since,
             false => at,
@@ -104,7 +106,11 @@ impl Clock {
         Arc::new(TaskReport {
             created_at: believable(report.created_at),
             state_at: believable(report.state_at),
-            ran_at: report.ran_at.map(believable),
+            ran_at: if is_ahead {
+                Some(since)
+            } else {
+                report.ran_at.map(believable)
+            },
             ..TaskReport::clone(report)
         })
     }
@@ -132,6 +138,16 @@ mod tests {
         assert_eq!(since(1), Duration::from_secs(TODAY - 70));
         assert_eq!(since(2), Duration::from_secs(TODAY - 9_000));
         assert_eq!(known.clock.started_at, Duration::from_secs(TODAY - 10));
+    }
+
+    #[test]
+    fn no_task_has_started_after_it_was_seen_running() {
+        let (known, _) = knowledge(1, &[1], at(100, TODAY));
+        let ahead = Arc::new(ran_since(1, TODAY + 3_600).report);
+        let shown = known
+            .clock
+            .shown_task(&ahead, Some(Duration::from_secs(40)));
+        assert_eq!(shown.ran_at, Some(Duration::from_secs(TODAY - 60)));
     }
 
     #[test]

@@ -35,6 +35,7 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             home: group.from.to_string(),
             is_tied: group.tie(desired).is_some(),
             lacks_room,
+            is_frozen: report.is_frozen && situation.is_readable(),
             awaits_reboot: matches!(
                 situation.home,
                 Home::Silent {

@@ -48,6 +48,7 @@ fn a_pause_ends_without_the_agent_and_only_the_fence_ends_a_freeze() {
     );
     app.soon(&format!("test -e {lease} || echo frozen"), "frozen");
     app.soon("shoal status 2>&1 | grep -om1 'is frozen'", "is frozen");
+    app.soon("shoal status | awk '$1 == \"nap\" { print $2 }'", "frozen");
     let size = app.sh("wc -c <data/log");
     assert_eq!(
         app.sh("docker unpause nap-db-1 >&2; sleep 2; wc -c <data/log"),

@@ -14,6 +14,7 @@ use shoal_api_types::{
 use shoal_host::wall_time;
 use shoal_scheduler::{
     app::{AppRecord, Attempt, OperationKind, Step, Trial},
+    condition::Subject,
     order::{AppOptions, AppOrder, Command, Order},
     sites::SiteState,
     spec::{ServiceSpec, TaskSpec},
@@ -30,7 +31,7 @@ use super::{
 };
 use crate::{
     backend::orders::{Concern, submit},
-    monitor::{alarms::Subject, words::listed},
+    monitor::words::listed,
 };
 
 const PACE: Duration = Duration::from_secs(1);

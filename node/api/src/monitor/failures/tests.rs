@@ -1,8 +1,12 @@
 //! Tests of failures, and samples for other tests.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use shoal_samples as samples;
+use shoal_scheduler::{
+    task::{TaskReport, TaskState},
+    view::{ClusterView, ServiceView},
+};
 
 use super::*;
 

@@ -14,6 +14,7 @@ use std::{
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    condition::{self, Alarms, Subject},
     recovery::Step,
     task::{ServiceId, TaskState},
     view::{CopiesView, NodeStatus},
@@ -21,7 +22,6 @@ use shoal_scheduler::{
 
 use self::story::Story;
 use super::{
-    alarms::{Alarms, Subject, trouble_of},
     apps::Facts,
     events::{self, Event},
     failures::node_name,
@@ -73,7 +73,7 @@ impl Incidents {
             .filter(|one| self.covers(facts, one));
         let mut told = Told {
             events: events::current(facts),
-            covered: covered.filter_map(|one| facts.slot_of(one)).collect(),
+            covered: covered.filter_map(|one| facts.view.slot_of(one)).collect(),
             ..Told::default()
         };
         for (subject, text) in alarms {
@@ -122,9 +122,10 @@ impl Incidents {
     /// The alarms of tasks that run again, but not well. No story has a line for these, and they may pass without a message.
     fn untold(&self, facts: &Facts<'_>, alarms: &Alarms) -> Alarms {
         let tasks = facts.view.tasks.values();
-        let ailing = tasks.filter_map(|task| Some(trouble_of(facts.view, task)?.0));
+        let ailing = tasks.filter(|task| condition::ailment(facts.view, task).is_some());
+        let ailing = ailing.map(|task| task.report.service);
         let is_back = |service: &ServiceId| {
-            let app = facts.app_of(*service);
+            let app = facts.view.app_of(*service);
             let stories = self.stories.values();
             stories.filter_map(|story| story.has_back(app?)).min() == Some(true)
         };
@@ -166,13 +167,20 @@ impl Incidents {
                 });
                 let was_missed = at < started_at
                     || (facts.now.saturating_sub(at) > NEWS_AGE_MAX && !slot.contains('@'));
+                // A machine hands its mirrors over before it reboots.
+                let is_planned = copies.is_some_and(|one| {
+                    one.restore.is_some_and(|restore| restore.is_lossless())
+                        && facts.overview.planned.explains(view, one.service)
+                });
                 if is_failover && was_missed && !is_told {
                     self.stories
                         .entry(view.this_node)
                         .or_insert_with(|| Story::of_absence(facts));
                 }
-                self.restores
-                    .insert(subject.clone(), is_failover && !is_told && !was_missed);
+                self.restores.insert(
+                    subject.clone(),
+                    is_failover && !is_told && !was_missed && !is_planned,
+                );
             }
         }
         for (node, story) in &mut self.stories {
@@ -193,18 +201,17 @@ impl Incidents {
             .stories
             .values()
             .filter(|story| story.copied.contains(&copies.service));
-        !facts.has_damage(copies)
-            && stories.any(|story| {
-                is_home_gone
-                    || (stays
-                        && (story.is_fresh(facts.now)
-                            || !(copies.kept.is_empty() || facts.is_late(copies))))
-            })
+        stories.any(|story| {
+            is_home_gone
+                || (stays
+                    && (story.is_fresh(facts.now)
+                        || !(copies.kept.is_empty() || facts.is_late(copies))))
+        })
     }
 
     fn explains(&self, facts: &Facts<'_>, subject: &Subject, covered: &BTreeSet<String>) -> bool {
         let is_hit = |service| {
-            facts.app_of(service).is_some_and(|app| {
+            facts.view.app_of(service).is_some_and(|app| {
                 // An update tells its own story.
                 let update = facts.overview.updates.get(app);
                 update.is_some_and(|state| state.trial.is_some())
@@ -216,26 +223,8 @@ impl Incidents {
         };
         match subject {
             Subject::Restore(..) => self.restores.get(subject) != Some(&true),
-            Subject::Copies(slot) => {
-                let app = facts
-                    .copies_of(slot)
-                    .and_then(|one| facts.app_of(one.service));
-                covered.contains(slot)
-                    && !facts
-                        .overview
-                        .drills
-                        .iter()
-                        .any(|drill| drill.failure.is_some() && facts.app_of(drill.service) == app)
-            }
-            Subject::Service(id) => {
-                is_hit(*id)
-                    && facts
-                        .overview
-                        .other_writers
-                        .iter()
-                        .all(|(other, _)| other != id)
-                    && !has_own_fault(facts, *id)
-            }
+            Subject::Copies(slot) | Subject::Room(slot) => covered.contains(slot),
+            Subject::Service(id) => is_hit(*id) && !has_own_fault(facts, *id),
             Subject::Site(url) | Subject::SiteWarning(url) => facts
                 .sites
                 .iter()
@@ -243,12 +232,7 @@ impl Incidents {
             Subject::Engine(id) => id
                 .parse()
                 .is_ok_and(|id| self.stories.get(&id).is_some_and(|story| story.is_down)),
-            Subject::Node(_)
-            | Subject::Disk(_)
-            | Subject::Address(..)
-            | Subject::Image(_)
-            | Subject::State
-            | Subject::Backups => false,
+            _ => false,
         }
     }
 }

@@ -7,6 +7,7 @@ use std::{
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    condition::{Alarms, Subject},
     recovery::{Obstacle, Step},
     task::ServiceId,
     view::CopiesView,
@@ -14,7 +15,6 @@ use shoal_scheduler::{
 
 use super::AFTERMATH;
 use crate::monitor::{
-    alarms::{Alarms, Subject},
     apps::Facts,
     failures::node_name,
     words::{bound, listed},
@@ -49,8 +49,8 @@ pub(super) struct Story {
     expected: BTreeSet<String>,
     /// The services whose data had not changed since its last copy.
     idle: BTreeSet<ServiceId>,
-    /// The restored apps, each with its new machine and the seconds of writes that it may lack. `None`: it was idle.
-    restored: BTreeMap<String, (String, Option<u64>)>,
+    /// The restored apps, each with its new machine and the seconds of writes that it may lack.
+    restored: BTreeMap<String, (String, u64)>,
     /// The services whose copies may have needed the machine.
     pub(super) copied: BTreeSet<ServiceId>,
     /// How it has ended for the apps, if any was to be restored.
@@ -82,7 +82,7 @@ impl Story {
             is_down: true,
             housed: housed.collect(),
             apps: hit
-                .filter_map(|id| Some((facts.app_of(id)?.to_owned(), Stage::Starts)))
+                .filter_map(|id| Some((facts.view.app_of(id)?.to_owned(), Stage::Starts)))
                 .collect(),
             idle: view
                 .copies
@@ -130,9 +130,11 @@ impl Story {
 
     /// Takes a restore into the story. Returns false if it has another cause.
     pub(super) fn adopts(&mut self, facts: &Facts<'_>, copies: &CopiesView, at: Duration) -> bool {
-        let (Some(app), Some(restore), Some(home)) =
-            (facts.app_of(copies.service), copies.restore, copies.home)
-        else {
+        let (Some(app), Some(restore), Some(home)) = (
+            facts.view.app_of(copies.service),
+            copies.restore,
+            copies.home,
+        ) else {
             return false;
         };
         let is_hit = self.apps.contains_key(app)
@@ -141,10 +143,12 @@ impl Story {
         if !(self.is_down && is_hit && at + NOTICE_MAX > self.since) {
             return false;
         }
+        let age = self.since.saturating_sub(restore.taken_at) + Duration::from_secs(1);
+        // Idle data may have changed after the last look at it.
+        let unseen = (facts.interval(copies)).filter(|_| self.idle.contains(&copies.service));
         let lost = match restore.is_lossless() {
-            true => Some(0),
-            false if self.idle.contains(&copies.service) => None,
-            false => Some(self.since.saturating_sub(restore.taken_at).as_secs() + 1),
+            true => 0,
+            false => (unseen.map_or(age, |time| age.min(time + NOTICE_MAX))).as_secs(),
         };
         self.apps.entry(app.to_owned()).or_insert(Stage::Starts);
         let (_, most) = self
@@ -215,7 +219,7 @@ impl Story {
         let stages = view
             .services
             .values()
-            .filter(|one| facts.app_of(one.id) == Some(app))
+            .filter(|one| facts.view.app_of(one.id) == Some(app))
             .map(|service| {
                 let data = facts
                     .overview
@@ -228,7 +232,7 @@ impl Story {
                         && data
                             .services
                             .iter()
-                            .any(|id| facts.app_of(*id) == Some(app))
+                            .any(|id| facts.view.app_of(*id) == Some(app))
                 });
                 // The plan follows a restore a moment later.
                 let has_arrived = view
@@ -272,7 +276,7 @@ impl Story {
             .filter(|id| alarms.contains_key(&Subject::Service(**id)));
         let apps = BTreeSet::from_iter(
             alarmed
-                .filter_map(|id| facts.app_of(*id))
+                .filter_map(|id| facts.view.app_of(*id))
                 .filter(|app| self.apps.get(*app) == Some(&Stage::Starts)),
         );
         (!apps.is_empty()).then(|| listed(apps))
@@ -304,7 +308,7 @@ impl Story {
                     && data
                         .services
                         .iter()
-                        .any(|id| facts.app_of(*id).as_slice() == apps)
+                        .any(|id| facts.view.app_of(*id).as_slice() == apps)
             });
             match advice {
                 _ if apps.is_empty() => {}
@@ -318,16 +322,14 @@ impl Story {
     fn losses(&self) -> Vec<String> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (app, (node, lost)) in &self.restored {
-            groups.entry(lost.map(|lost| lost > 0)).or_default().push((
-                app.as_str(),
-                node.as_str(),
-                *lost,
-            ));
+            groups
+                .entry(*lost > 0)
+                .or_default()
+                .push((app.as_str(), node.as_str(), *lost));
         }
         let sentences = groups.into_values().rev().map(|group| {
-            let loss = match group.iter().map(|one| one.2).max().flatten() {
-                None => "idle when last checked".to_owned(),
-                Some(0) => "with all writes".to_owned(),
+            let loss = match group.iter().map(|one| one.2).max() {
+                None | Some(0) => "with all writes".to_owned(),
                 Some(seconds) => format!("without up to {} of writes", bound(seconds)),
             };
             let nodes =

@@ -110,11 +110,14 @@ impl Home {
         let ended = before
             .iter()
             .filter(|(subject, _)| !self.told.sent.contains_key(subject) && !subject.is_event());
-        self.messages.extend(
-            begun
-                .map(|(_, text)| text.clone())
-                .chain(ended.map(|(subject, old)| subject.all_clear(&self.view, old))),
-        );
+        self.messages
+            .extend(
+                begun
+                    .map(|(_, text)| text.clone())
+                    .chain(ended.map(|(subject, old)| {
+                        crate::monitor::all_clear::sentence(&self.view, subject, old)
+                    })),
+            );
         self.told.shown.values().cloned().collect()
     }
 
@@ -188,11 +191,7 @@ fn a_power_cut_takes_one_line_and_three_messages() {
     };
     assert!(down.starts_with("m2 is down. To be restored"), "{down}");
     assert!(
-        recovered.contains("and 5 more were restored on m3, without up to 31 s of writes"),
-        "{recovered}"
-    );
-    assert!(
-        recovered.contains("a10 was restored on m3, idle when last checked"),
+        recovered.contains("and 6 more were restored on m3, without up to 31 s of writes"),
         "{recovered}"
     );
     assert_eq!(back, "m2 is back");
@@ -203,6 +202,35 @@ fn a_power_cut_takes_one_line_and_three_messages() {
         (vec![], vec![]),
         "a new agent tells nothing again"
     );
+}
+
+#[test]
+fn an_app_that_was_idle_may_lack_the_writes_since_the_last_look_at_it() {
+    let mut home = Home::new();
+    let mount = json!({"Type": "volume", "Source": "data", "VolumeOptions": {"Labels": {"shoal.copies": "2"}}});
+    let spec = json!({"Name": "a10", "TaskTemplate": {"ContainerSpec": {"Image": "db", "Mounts": [mount]}}});
+    home.view.services.retain(|id, _| *id == ServiceId(10));
+    home.view.services.get_mut(&ServiceId(10)).unwrap().spec = service(10, &spec.to_string()).spec;
+    home.overview.copied[0].slowed_to = Some(Duration::from_secs(60));
+    home.now += Duration::from_secs(86_400);
+    home.set_power(false);
+    home.after(0);
+    home.restore(10, true);
+    let lines = home.after(1).concat();
+    assert!(lines.contains("without up to 80 s of writes"), "{lines}");
+}
+
+#[test]
+fn a_second_writer_and_a_damaged_copy_are_told_during_a_story() {
+    let mut home = Home::new();
+    home.set_power(false);
+    home.after(0);
+    home.alarms.extend([
+        (Subject::OtherWriter(ServiceId(10)), "writer".into()),
+        (Subject::CopyDamage("a10.1".into()), "damage".into()),
+    ]);
+    home.after(1);
+    assert_eq!(home.messages[1..], ["writer", "damage"]);
 }
 
 #[test]

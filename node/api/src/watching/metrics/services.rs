@@ -11,7 +11,7 @@ use shoal_scheduler::{
 use super::text::{Text, labels};
 use crate::{
     backend::handle::AgentHandle,
-    monitor::{alarms::Subject, usage::Reading},
+    monitor::{Subject, usage::Reading},
     services::service_object::running_tasks,
 };
 
@@ -70,14 +70,7 @@ pub(super) async fn add(
     each.add(
         "shoal_service_failing",
         "1 if the service does not stay up, can't start, or is a job that has failed.",
-        |one| {
-            Some(
-                counts
-                    .current
-                    .contains_key(&Subject::Service(one.id))
-                    .into(),
-            )
-        },
+        |one| Some(counts.alarms.contains_key(&Subject::Service(one.id)).into()),
     );
     each.add(
         "shoal_task_restarts_total",

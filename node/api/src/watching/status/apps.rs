@@ -16,7 +16,7 @@ use shoal_scheduler::{
     capacity::{Cluster, Part},
     recovery::{DataOverview, Drill, DrillSource, MirrorState},
     spec::{Protocol, PublishMode, ServiceSpec},
-    task::TaskState,
+    task::{ServiceId, TaskState},
     view::{ClusterView, ServiceView, TaskView},
 };
 
@@ -33,6 +33,8 @@ pub(super) struct App<'a> {
     pub(super) mirrors: BTreeMap<&'a str, &'a MirrorState>,
     /// Whether another app keeps its data on its machine.
     pub(super) is_tied: bool,
+    /// The services whose tasks are frozen for lack of a lease. Their reports still call them running.
+    frozen: BTreeSet<ServiceId>,
     /// How many folders and volumes its copies and backups leave out.
     left_out: usize,
     pub(super) parts: Vec<&'a Part>,
@@ -71,6 +73,12 @@ impl<'a> App<'a> {
                 .copied
                 .iter()
                 .filter(|data| data.services.contains(&service.id));
+            app.frozen.extend(
+                copied
+                    .clone()
+                    .any(|data| data.is_frozen)
+                    .then_some(service.id),
+            );
             app.slowed_to = copied
                 .map(|data| data.slowed_to)
                 .fold(app.slowed_to, Option::max);
@@ -124,8 +132,11 @@ impl<'a> App<'a> {
                 && last.is_none_or(|task| task.report.state != TaskState::Complete)
         });
         lasting.fold((0, 0), |(running, desired), one| {
+            let tasks = self
+                .nodes_of(one)
+                .filter(|_| !self.frozen.contains(&one.id));
             (
-                running + one.desired_tasks.min(self.nodes_of(one).count() as u64),
+                running + one.desired_tasks.min(tasks.count() as u64),
                 desired + one.desired_tasks,
             )
         })
@@ -297,6 +308,7 @@ pub(super) fn describe(
             {
                 "stopped"
             }
+            _ if !app.frozen.is_empty() => "frozen",
             desired if status.running < desired => "incomplete",
             _ => "running",
         }

@@ -17,8 +17,9 @@ use shoal_api_types::{
 };
 use shoal_host::wall_time;
 use shoal_scheduler::{
+    condition::Subject,
     spec::{Availability, namespace},
-    view::{ClusterView, NodeView},
+    view::{ClusterView, NodeStatus, NodeView},
 };
 
 use super::{notices, overview_object::status_word, rebalance, sites};
@@ -29,7 +30,7 @@ use crate::{
         person::Person,
     },
     http::{body, error::ApiError, query::Parameters},
-    monitor::{alarms::Subject, incidents::Told},
+    monitor::incidents::Told,
 };
 
 pub(crate) async fn get(
@@ -74,6 +75,13 @@ pub(crate) async fn get(
     if tenant.is_none() {
         status.warnings.extend(restores);
         crate::cluster::rounds::add_to_status(&handle, &mut status);
+        let rebooting = (recovery
+            .planned
+            .machines
+            .iter()
+            .filter_map(|id| view.nodes.get(id)))
+        .filter(|node| node.status == NodeStatus::Down && !told.machines.contains(&node.id));
+        (status.warnings).extend(rebooting.map(|node| format!("{} is rebooting", node.hostname)));
         let has_address = view
             .nodes
             .values()
@@ -134,15 +142,22 @@ fn told_to(
     alarms.retain(|subject, text| {
         *text = tenant.shown_text(text);
         match subject {
-            Subject::Service(id) => view.services.contains_key(id),
+            Subject::Service(id) | Subject::OtherWriter(id) => view.services.contains_key(id),
             Subject::Site(url) | Subject::SiteWarning(url) => {
                 sites.iter().any(|site| site.url == *url)
             }
-            Subject::Copies(name) | Subject::Image(name) | Subject::Restore(name, _) => {
-                namespace::of(name) == tenant.namespace()
-            }
+            Subject::Copies(name)
+            | Subject::CopyDamage(name)
+            | Subject::Room(name)
+            | Subject::Drill(name)
+            | Subject::Image(name)
+            | Subject::Restore(name, _) => namespace::of(name) == tenant.namespace(),
             Subject::Node(_) | Subject::Engine(_) | Subject::Address(..) => true,
-            Subject::Disk(_) | Subject::State | Subject::Backups => false,
+            Subject::Disk(_)
+            | Subject::State
+            | Subject::Backups
+            | Subject::BackupDamage
+            | Subject::BackupDrill(_) => false,
         }
     });
     Told {

@@ -3,11 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use shoal_api_types::protection::Protection;
-use shoal_scheduler::view::{ClusterView, harmless};
-
-use crate::{
-    backend::handle::AgentHandle, cluster::zones, http::error::ApiError, monitor::alarms::Subject,
+use shoal_scheduler::{
+    condition::Subject,
+    view::{ClusterView, harmless},
 };
+
+use crate::{backend::handle::AgentHandle, cluster::zones, http::error::ApiError};
 
 pub(super) async fn narrow(
     handle: &AgentHandle,
@@ -70,7 +71,7 @@ pub(super) async fn narrow(
             id.parse().is_ok_and(|id| whole.zone_of(id) == name)
         }
         Subject::Address(zone, _) => zone == name,
-        Subject::Copies(slot) | Subject::Restore(slot, _) => is_of_slot(slot),
+        Subject::OtherWriter(id) => view.services.contains_key(id),
         Subject::Service(id) => view.services.get(id).is_some_and(|service| {
             let failures = crate::monitor::failures::all(view, shoal_host::wall_time::now());
             state_of(&service.spec.name).is_some_and(|one| one.is_behind)
@@ -78,11 +79,7 @@ pub(super) async fn narrow(
                     .values()
                     .any(|one| one.is_failing && one.service.id == *id)
         }),
-        Subject::Site(_)
-        | Subject::SiteWarning(_)
-        | Subject::Image(_)
-        | Subject::State
-        | Subject::Backups => true,
+        other => other.slot().is_none_or(is_of_slot),
     });
     Ok(())
 }

@@ -199,7 +199,8 @@ fn report_slot(
     let name = format!("{}.{}", service.spec.name, slot.1);
     let [ours, theirs] = sides;
     let lasted = both_ran(ours, theirs);
-    let ran_twice = lasted >= TWICE_MIN;
+    // Such a task is frozen before another one gets the lease, but its report still calls it running.
+    let ran_twice = lasted >= TWICE_MIN && !service.spec.freezes_without_lease();
     if ran_twice {
         let nodes = ran_beside(ours, theirs);
         let mut nodes: Vec<String> = nodes.iter().map(|id| desired.name_for_people(id)).collect();
