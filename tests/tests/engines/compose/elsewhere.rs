@@ -267,7 +267,11 @@ fn an_app_without_data_outlives_the_only_machine_that_had_its_image() {
     let set =
         |state| format!("for one in m2 m3; do shoal node update --availability {state} $one; done");
     app.sh(&format!("{}; c up -d; {}", set("pause"), set("active")));
-    let has_image = |machine| app.on(machine, "docker image inspect only-here").status == 0;
+    let has_image = |machine| {
+        app.on(machine, "docker images -q only-here | grep .")
+            .status
+            == 0
+    };
     shoal_tests::within(super::SOON, "the image on a second machine", || {
         (has_image(2) || has_image(3))
             .then_some(())
