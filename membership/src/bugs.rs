@@ -110,10 +110,10 @@ pub enum PlantedBug {
     StandbySkipsFlush,
     /// A node refuses purged writes, but keeps those that it had before the purge came.
     PurgeSparesHeldWrites,
-    /// The task on a dead machine keeps the alarm of its service open, although another one has replaced it. Breaks: an alarm ends with its cause.
-    LostTaskKeepsAlarm,
     /// A node endorses its own promotion, although a manager refuses it.
     OwnPromotionEndorsed,
+    /// The task on a dead machine keeps the alarm of its service open, although another one has replaced it. Breaks: an alarm ends with its cause.
+    LostTaskKeepsAlarm,
 }
 
 #[cfg(feature = "bugs")]

@@ -5,6 +5,7 @@
 mod apart;
 mod clients;
 mod copies;
+pub mod failures;
 mod lan;
 mod leader;
 mod namespace;

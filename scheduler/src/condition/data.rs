@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::{Cause, Condition, Loss, Subject, failures::node_name};
+use super::{Cause, Condition, Loss, Subject};
 use crate::{
     recovery::{DataOverview, Drill, DrillSource},
     task::ServiceId,
-    view::{ClusterView, CopiesView},
+    view::{ClusterView, CopiesView, failures::node_name},
 };
 
 /// How long a restore stays among the conditions.

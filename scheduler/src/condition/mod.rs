@@ -6,7 +6,6 @@
 mod alarms;
 mod cause;
 mod data;
-pub mod failures;
 mod machines;
 mod services;
 mod sites;

@@ -4,15 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use shoal_membership::bugs::{self, PlantedBug};
 
-use super::{
-    Cause, Condition, Crash, Subject,
-    failures::{self, Failure, REASON_MAX, RECOVERY_MIN, node_name},
-};
+use super::{Cause, Condition, Crash, Subject};
 use crate::{
     recovery::{DataOverview, Step},
     spec::Extras,
     task::{ServiceId, Slot, TaskState},
-    view::{ClusterView, NodeStatus, ServiceView, TaskView, Trouble, ZoneView},
+    view::{
+        ClusterView, NodeStatus, ServiceView, TaskView, Trouble, ZoneView,
+        failures::{self, Failure, REASON_MAX, RECOVERY_MIN, node_name},
+    },
 };
 
 /// A service raises an alarm if a slot has crashed this many times, and still fails.

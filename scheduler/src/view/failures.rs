@@ -5,21 +5,21 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    task::{ServiceId, Slot, TaskReport, TaskState},
-    view::{ClusterView, ServiceView, TaskView},
-};
+use super::{ClusterView, ServiceView, TaskView};
+use crate::task::{ServiceId, Slot, TaskReport, TaskState};
 
 /// After several crashes, a slot has recovered when its task has run twice as long as the last one, within these limits.
-pub(super) const RECOVERY_MIN: Duration = Duration::from_secs(10);
+pub(crate) const RECOVERY_MIN: Duration = Duration::from_secs(10);
 const RECOVERY_MAX: Duration = Duration::from_secs(600);
 
 /// The maximum length of a reason, in characters.
+#[doc(hidden)]
 pub const REASON_MAX: usize = 600;
 
 /// The last failure of a slot.
 #[derive(Clone, Copy)]
 pub struct Failure<'a> {
+    /// The service of the slot.
     pub service: &'a ServiceView,
     /// The task that has ended, or was refused.
     pub task: &'a TaskView,
@@ -37,6 +37,7 @@ pub fn all(view: &ClusterView, now: Duration) -> BTreeMap<(ServiceId, Slot), Fai
 }
 
 /// Like [`all`]. With a zone, only its tasks count.
+#[doc(hidden)]
 pub fn in_zone<'a>(
     view: &'a ClusterView,
     zone: Option<&str>,
@@ -205,6 +206,7 @@ impl Failure<'_> {
     }
 
     /// When the next task starts (wall time since 1970). `None`: it has started, or there is none.
+    #[doc(hidden)]
     pub fn next_try(&self) -> Option<Duration> {
         let has_started = self
             .successor
@@ -217,6 +219,7 @@ impl Failure<'_> {
     }
 
     /// Whether the restart policy allows no more tasks.
+    #[doc(hidden)]
     pub fn has_given_up(&self) -> bool {
         self.successor.is_none()
             && self.task.report.retry_after.is_none()

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use shoal_scheduler::{
-    condition::{self, Cause, Condition, Subject, failures::node_name},
+    condition::{self, Cause, Condition, Subject},
     task::{ServiceId, TaskState},
-    view::{ClusterView, PendingSlot},
+    view::{ClusterView, PendingSlot, failures::node_name},
 };
 
 use super::{Checker, demand::shortages};
