@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use shoal_scheduler::{
     order::{Command, Order, WriteConcern},
+    recovery::{Obstacle, Step},
     view::CopiesView,
 };
 
@@ -92,23 +93,35 @@ impl Run<'_> {
 
 /// Releases the slots that wait for data whose machine was removed, and of which no member has a copy or a replica.
 fn start_without_lost_data(world: &mut World, by: usize) {
+    let running = world.machines.iter().filter(|one| one.has_agent());
+    let mirrored = BTreeSet::from_iter(running.flat_map(|one| one.disk.replicas.keys().cloned()));
     for zone in world.running_by_zone() {
         let Some(peer) = &mut world.machines[zone[0]].peer else {
             continue;
         };
         let (view, overview) = (peer.view(), peer.data_overview());
-        let trust = peer.registry().trust();
+        let homes = view.copies.iter().filter_map(|one| one.home);
+        let removed =
+            BTreeSet::from_iter(homes.filter(|home| peer.registry().trust().is_revoked(home)));
         let is_lost = |copies: &&CopiesView| {
-            let is_own = |service| service == copies.service;
-            let mut all = overview.copied.iter();
+            let Some(service) = view.services.get(&copies.service) else {
+                return false;
+            };
+            let mut own = (overview.copied.iter()).filter(|one| one.services.contains(&service.id));
             copies.kept.is_empty()
-                && copies.home.is_some_and(|home| trust.is_revoked(&home))
+                && copies.home.is_some_and(|home| removed.contains(&home))
                 && view.homes.get(&(copies.service, copies.slot)) == copies.home.as_ref()
-                && view.pending.iter().any(|one| is_own(one.service))
-                && all.any(|data| {
-                    data.services.iter().copied().any(is_own)
-                        && data.mirror.iter().all(|one| one.replicas.is_empty())
+                && view.pending.iter().any(|one| one.service == service.id)
+                && own.any(|one| {
+                    matches!(
+                        one.step,
+                        Step::Blocked(Obstacle::NoCopy | Obstacle::NoReplica)
+                    )
                 })
+                && service
+                    .spec
+                    .stack()
+                    .is_none_or(|app| !mirrored.contains(app))
         };
         for lost in Vec::from_iter(view.copies.iter().filter(is_lost)) {
             let spec = &view.services[&lost.service].spec;
