@@ -98,10 +98,12 @@ fn whatever_needs_a_person_says_what_to_do() {
         .filter(|one| matches!(one.step(), Step::Alone | Step::Blocked(_)))
     {
         let words = one.words().to_lowercase();
+        let helpful: &[&str] = match one.has_lost_all() {
+            true => &["restore a backup"],
+            false => &["shoal recover shop", "start pi-1", "repair pi-1"],
+        };
         assert!(
-            ["shoal recover shop", "start pi-1", "repair pi-1"]
-                .iter()
-                .any(|advice| words.contains(advice)),
+            helpful.iter().any(|advice| words.contains(advice)),
             "{words}"
         );
         let has_lease = one.has_majority && one.restore_after.is_some();
