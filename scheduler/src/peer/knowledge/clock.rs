@@ -143,10 +143,10 @@ mod tests {
     #[test]
     fn no_task_has_started_after_it_was_seen_running() {
         let (known, _) = knowledge(1, &[1], at(100, TODAY));
-        let ahead = Arc::new(ran_since(1, TODAY + 3_600).report);
-        let shown = known
-            .clock
-            .shown_task(&ahead, Some(Duration::from_secs(40)));
+        let mut ahead = ran_since(1, TODAY + 3_600).report;
+        ahead.ran_at = Some(ahead.state_at);
+        let seen = Some(Duration::from_secs(40));
+        let shown = known.clock.shown_task(&Arc::new(ahead), seen);
         assert_eq!(shown.ran_at, Some(Duration::from_secs(TODAY - 60)));
     }
 
