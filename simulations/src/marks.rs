@@ -47,7 +47,7 @@ pub const MARKS: [&str; 33] = [
     "taking over a slot",
     "refusing a slot",
     "this node no longer refuses a slot",
-    "a task that was given up runs after all: stopping it",
+    "moving volumes to another node",
     "slot no longer exists",
     "service removed",
     "its owner runs it now",

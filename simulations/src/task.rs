@@ -58,13 +58,14 @@ impl SimTask {
         !self.is_over && self.fence.as_ref().is_some_and(|fence| fence.has_frozen)
     }
 
-    /// Reports a task of an earlier run of the agent as an engine would. A task that does not run is reported as
-    /// failed, or as shut down if its fence killed it.
+    /// Reports a task of an earlier run of the agent as the runtime for Docker would. A task that has ended is reported
+    /// as failed, or as shut down if its fence killed it.
     pub(crate) fn adopted(&self, wall: Duration) -> Adopted {
         let mut report = self.report.clone();
         let was_fenced = self.fence.as_ref().is_some_and(|fence| fence.has_killed);
         report.state = match self.is_running || self.is_frozen() {
             true => TaskState::Running,
+            false if !self.is_over => TaskState::Preparing,
             false if was_fenced => TaskState::Shutdown,
             false => TaskState::Failed,
         };

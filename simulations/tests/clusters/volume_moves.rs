@@ -8,7 +8,7 @@ use shoal_scheduler::{
     observed::MoveStage,
     order::Order,
     spec::{Availability, NodeSpec},
-    task::Slot,
+    task::{Slot, TaskState},
     view::{Clients, ClusterView},
 };
 use shoal_sim::{Outcome, World};
@@ -412,4 +412,21 @@ fn services_with_one_volume_start_on_one_machine_although_the_first_is_still_pul
             "seed {seed}"
         );
     }
+}
+
+#[test]
+fn a_move_waits_for_a_task_whose_start_an_earlier_run_of_the_agent_has_begun() {
+    let mut world = with(&[DB], 3, 1);
+    world.runtime.start = SECOND * 20..=SECOND * 20;
+    let crashed = world.running_tasks(DB)[0].1;
+    world.end_task(0, crashed, TaskState::Failed, "it has crashed");
+    let is_starting = |world: &World| world.machines[0].tasks.values().any(|one| !one.is_over);
+    assert!(until(&mut world, SECOND * 10, is_starting).is_some());
+    world.runtime.start = SECOND..=SECOND;
+    world.kill_agent(0);
+    world.boot(0);
+    give(&mut world, |world, by| move_to(world, by, Some(1)));
+    arrives(&mut world, 1, SECOND * 15);
+    pass(&mut world, SECOND * 30);
+    assert_eq!(places(&world), [1]);
 }
