@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Mutex,
+        Condvar, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread,
@@ -20,8 +20,29 @@ use super::{
 /// Health is looked at this often.
 const HEALTH_PACE: Duration = Duration::from_secs(2);
 
-/// So many apps take steps at the same time. With more, outages would measure the queue for two processors.
+/// So many apps take steps at the same time, in all labs together. With more, outages would measure the queue for two processors.
 const APPS_AT_ONCE: usize = 7;
+static TURNS_TAKEN: Mutex<usize> = Mutex::new(0);
+static TURN_ENDS: Condvar = Condvar::new();
+
+/// The right of an app to take steps.
+struct Turn;
+
+impl Turn {
+    fn wait() -> Self {
+        let taken = TURNS_TAKEN.lock().expect("counting does not panic");
+        let taken = TURN_ENDS.wait_while(taken, |taken| *taken == APPS_AT_ONCE);
+        *taken.expect("counting does not panic") += 1;
+        Self
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        *TURNS_TAKEN.lock().expect("counting does not panic") -= 1;
+        TURN_ENDS.notify_one();
+    }
+}
 
 /// How histories are run.
 #[derive(Clone, Copy, Debug)]
@@ -127,7 +148,12 @@ fn for_each<'a>(runs: &mut [Run<'a>], work: impl Fn(&mut Run<'a>) + Sync) {
     let next = || queue.lock().expect("taking a run does not panic").next();
     thread::scope(|scope| {
         for _ in 0..APPS_AT_ONCE {
-            scope.spawn(|| std::iter::from_fn(next).for_each(&work));
+            scope.spawn(|| {
+                for run in std::iter::from_fn(next) {
+                    let _turn = Turn::wait();
+                    work(run);
+                }
+            });
         }
     });
 }
