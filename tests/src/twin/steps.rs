@@ -158,8 +158,8 @@ pub(crate) const STEPS: &[Step] = &[
     step("fill", 0, "made runs", "").both("c exec -T db dd if=/dev/urandom of=/data/big bs=1M count=100 conv=fsync"),
     step("usual-copies", 0, "shoal", "copies").both("c up -d").shoal("c up -d --copies 2; until_copied"),
     // The last steps.
-    step("leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("as_advised leave").costs(Cost::Restart),
-    step("interrupt-leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d").shoal("as_advised leave_twice").costs(Cost::Restart),
+    step("leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d --force-recreate").shoal("as_advised leave").costs(Cost::Restart),
+    step("interrupt-leave", 0, "", "!shoal !away !copies made runs !stopped !edited").both("c up -d --force-recreate").shoal("as_advised leave_twice").costs(Cost::Restart),
     // Events.
     step("JOIN", 4, "!three", "three"),
     step("REBOOT", 4, "", "").costs(Cost::Any),
