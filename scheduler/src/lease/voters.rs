@@ -153,6 +153,12 @@ impl Voters {
         self.number.epoch != other.number.epoch || self.number.starter != other.number.starter
     }
 
+    /// Whether this set directly follows `other`.
+    pub(crate) fn is_next_after(&self, other: &Self) -> bool {
+        !self.is_of_another_epoch(other)
+            && other.number.count.checked_add(1) == Some(self.number.count)
+    }
+
     /// Whether enough voters are among those for which `is_for` is true. Until this set votes alone, that is a
     /// majority of this set and a majority of the set before it.
     #[must_use]

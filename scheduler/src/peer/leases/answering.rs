@@ -94,7 +94,10 @@ impl Leases {
     pub(super) fn believes(&self, desired: &Desired, from: &NodeId, voters: &Voters) -> bool {
         let latest = self.holder.voters();
         let is_news = latest.is_none_or(|latest| voters.is_newer_than(latest));
-        !is_news || self.scope.trusts(desired, from)
+        // The only voter chooses its successors anyway, and nobody else could tell of its choice.
+        let is_own_choice = latest
+            .is_some_and(|latest| latest.nodes().iter().eq([from]) && voters.is_next_after(latest));
+        !is_news || is_own_choice || self.scope.trusts(desired, from)
     }
 
     /// Has this node's voter answer a question. `None`: the answer has to wait for the disk.

@@ -232,3 +232,31 @@ fn users_are_warned_if_a_singleton_on_a_worker_would_depend_on_one_manager() {
         );
     }
 }
+
+#[test]
+fn the_only_voter_is_replaced_if_it_is_demoted_before_its_choice_is_known() {
+    let (mut world, _) = with_bot(3, 1);
+    let set_role = |world: &mut World, by, machine, role: &str| {
+        change_node(world, by, machine, |spec| spec.role = role.into());
+    };
+    for machine in [1, 2] {
+        set_role(&mut world, 0, machine, NodeSpec::WORKER);
+    }
+    pass(&mut world, GROWTH);
+    assert_eq!(voters(&world, 1), [0]);
+    for machine in [1, 2] {
+        set_role(&mut world, 0, machine, NodeSpec::MANAGER);
+    }
+    let end = world.now() + GROWTH;
+    while voters(&world, 0) == [0] {
+        assert!(world.next_event(end).is_some(), "no voters were chosen");
+    }
+    world.links.partition(&[0], &[1, 2]);
+    set_role(&mut world, 1, 0, NodeSpec::WORKER);
+    pass(&mut world, SECOND * 30);
+    assert_eq!(voters(&world, 1), [0]);
+    world.links.mend();
+    pass(&mut world, GROWTH * 2);
+    assert!(!voters(&world, 1).contains(&0));
+    assert!(world.runs_exactly("bot", 1));
+}
