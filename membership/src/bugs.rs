@@ -114,6 +114,8 @@ pub enum PlantedBug {
     OwnPromotionEndorsed,
     /// The task on a dead machine keeps the alarm of its service open, although another one has replaced it. Breaks: an alarm ends with its cause.
     LostTaskKeepsAlarm,
+    /// The advice to recover an app lacks the option without which it is refused. Breaks: a remedy ends its condition.
+    RemedyRefused,
 }
 
 #[cfg(feature = "bugs")]

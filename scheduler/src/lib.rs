@@ -72,4 +72,6 @@ pub mod view;
 pub mod volume;
 
 pub use shoal_placement as placement;
+#[doc(hidden)]
+pub use shoal_scheduler_types::phrases;
 pub use shoal_scheduler_types::{generic, spec, task};

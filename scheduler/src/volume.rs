@@ -144,7 +144,7 @@ pub fn use_of(
 }
 
 /// The beginning of each [`outdated_note`].
-pub const OUTDATED: &str = "old data: ";
+pub const OUTDATED: &str = crate::phrases::OLD_DATA;
 
 /// A note for users about a task that uses a volume with data that may be outdated.
 #[must_use]

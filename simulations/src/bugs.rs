@@ -166,6 +166,12 @@ pub const CATALOG: &[Entry] = &[
         rule: "an alarm ends with its cause",
     },
     Entry {
+        bug: PlantedBug::RemedyRefused,
+        name: "remedy-refused",
+        what: "the advice to recover an app lacks the option without which it is refused",
+        rule: "a remedy ends its condition",
+    },
+    Entry {
         bug: PlantedBug::StaleReplicaTakesOver,
         name: "stale-replica-takes-over",
         what: "a replica of mirrored volumes takes over although the voters have dropped it",

@@ -6,6 +6,7 @@ use shoal_scheduler::{
     app::{self, OperationKind, Part, Protection},
     order::{AppOptions, AppOrder, Command, Order},
     peer::Peer,
+    recovery::{CopiedData, Recovery, Refusal},
     spec::ServiceSpec,
     task::Slot,
     view::ClusterView,
@@ -140,21 +141,42 @@ json!({
     /// `recover` if the data's machine has failed, and otherwise `snapshot restore` of a copy. `None`: it has no copy, or
     /// the command would need `--force`.
     pub fn restore(self, peer: &mut Peer) -> Option<Command> {
-        let (view, mut overview) = (peer.view(), peer.data_overview());
-        overview.retain(|id| {
-            view.services
-                .get(id)
-                .is_some_and(|one| app::name_of(&one.spec) == Some(self.0))
+        let all = self.copied(peer);
+        let data = (all.first()).filter(|one| !one.may_still_run && !one.lacks_voters)?;
+        self.restore_of(&peer.view(), data, None)
+    }
+
+    /// `recover`.
+    pub(crate) fn recover(self, peer: &mut Peer, force: bool) -> Result<Vec<Command>, Refusal> {
+        let (view, all) = (peer.view(), self.copied(peer));
+        let recovery = Recovery::of(&all, force)?;
+        let restores = all.iter().filter_map(|data| {
+            let (id, _) = data.wanted_restore()?;
+            self.restore_of(&view, data, Some(&id))
         });
-        let data = overview
-            .copied
-            .first()
-            .filter(|one| !one.may_still_run && !one.lacks_voters)?;
+        let voters = (recovery.starts_voters).then(|| Order::StartVoters { force: true }.into());
+        Ok(restores.chain(voters).collect())
+    }
+
+    fn copied(self, peer: &mut Peer) -> Vec<CopiedData> {
+        let (view, mut overview) = (peer.view(), peer.data_overview());
+        overview.retain(|id| view.app_of(*id) == Some(self.0));
+        overview.copied
+    }
+
+    /// `id`: that of the copy, if it matters.
+    fn restore_of(
+        self,
+        view: &ClusterView,
+        data: &CopiedData,
+        id: Option<&str>,
+    ) -> Option<Command> {
         let copy = view
             .copies
             .iter()
             .filter(|one| data.services.contains(&one.service))
-            .find_map(|one| one.kept.first())?;
+            .flat_map(|one| &one.kept)
+            .find(|one| id.is_none_or(|id| one.id == id))?;
         let (mut part, mut options) = (Part::default(), AppOptions::of(OperationKind::Restore));
         for spec in data.services.iter().map(|id| &view.services[id].spec) {
             part.slots.push((spec.name.clone(), Some(1)));

@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(PlantedBug, u64); 25] = [
+const SEEDS: [(PlantedBug, u64); 26] = [
     (PlantedBug::IncarnationNotPersisted, 0),
     (PlantedBug::DotsReused, 2),
     (PlantedBug::TombstoneDroppedEarly, 16),
@@ -34,6 +34,7 @@ const SEEDS: [(PlantedBug, u64); 25] = [
     (PlantedBug::SpareVotesAlone, 9),
     (PlantedBug::WaitingTaskUnnoticed, 0),
     (PlantedBug::LostTaskKeepsAlarm, 0),
+    (PlantedBug::RemedyRefused, 0),
     (PlantedBug::StaleReplicaTakesOver, 105),
     (PlantedBug::ThawsTooEarly, 0),
 ];
@@ -64,6 +65,7 @@ fn every_known_bug_is_found_by_its_rule() {
             ),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
             PlantedBug::LostTaskKeepsAlarm => ("", &[Feature::Drills, Feature::Singletons][..]),
+            PlantedBug::RemedyRefused => ("", &[Feature::Projects][..]),
             PlantedBug::ThawsTooEarly => ("", &[Feature::Copies, Feature::Breaks][..]),
             PlantedBug::WaitCountsAlone => (
                 "",

@@ -190,6 +190,9 @@ impl Entry<'_> {
     }
 
     async fn wait(&self, session: &Session) -> Result<FloatingAddress, CliError> {
+        let _step = session
+            .out
+            .step("Waiting until a machine holds the address");
         let (began, mut untroubled_at) = (Instant::now(), Instant::now());
         loop {
             let all: Vec<FloatingAddress> = session.client.get(PATH).await?;

@@ -6,7 +6,7 @@ use clap::Args;
 use shoal_api_types::jobs::{DataJob, DrillReport};
 use shoal_client::error::CliError;
 use shoal_options::duration;
-use shoal_scheduler::{recovery::DrillSource, spec::quantity::duration_text};
+use shoal_scheduler::{recovery::DrillSource, spec::quantity::short_text};
 
 use crate::{
     cluster_labels,
@@ -38,9 +38,7 @@ fn interval(text: &str) -> Result<String, String> {
     let every = Some(duration::parse(text)?)
         .filter(|every| *every >= EVERY_MIN)
         .ok_or("the least is 1m")?;
-    Ok(duration_text(
-        every.as_nanos().try_into().unwrap_or(i64::MAX),
-    ))
+    Ok(short_text(every))
 }
 
 pub(crate) async fn run(session: &mut Session, args: &DrillArgs) -> Result<(), CliError> {

@@ -126,6 +126,7 @@ async fn add(session: &mut Session, machine: &str, source: &Source) -> Result<()
 
 /// Waits until this node knows the name of the new node and sees that it is ready. Returns the name.
 async fn until_ready(session: &Session, id: &str) -> Result<String, CliError> {
+    let _step = session.out.step("Waiting until the new machine is up");
     let ready = async {
         loop {
             let nodes: Vec<Node> = session.client.get("/nodes").await?;

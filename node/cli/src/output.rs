@@ -6,10 +6,12 @@ use std::io::{self, IsTerminal, Write};
 
 use shoal_client::error::CliError;
 
+use crate::steps::{Notes, Step};
+
 /// The two output streams of a command.
 pub(crate) struct Output {
     data: Box<dyn Write + Send>,
-    notes: Box<dyn Write + Send>,
+    notes: Notes,
     /// Whether notes go to a terminal, where lines can be redrawn.
     pub(crate) redraws: bool,
     /// Whether data goes to a terminal, and the user has not turned colours off.
@@ -25,7 +27,7 @@ impl Output {
     pub(crate) fn process() -> Self {
         Self {
             data: Box::new(io::BufWriter::new(io::stdout())),
-            notes: Box::new(io::stderr()),
+            notes: Notes::to(Box::new(io::stderr())),
             is_aside: false,
             is_quiet: false,
             redraws: io::stderr().is_terminal(),
@@ -40,7 +42,7 @@ impl Output {
     pub(crate) fn to(data: Box<dyn Write + Send>, notes: Box<dyn Write + Send>) -> Self {
         Self {
             data,
-            notes,
+            notes: Notes::to(notes),
             is_aside: false,
             is_quiet: false,
             redraws: false,
@@ -53,7 +55,10 @@ impl Output {
         match (self.is_aside, self.is_quiet) {
             (true, true) => Ok(()),
             (true, false) => self.raw_note(text),
-            (false, _) => Ok(self.data.write_all(text.as_ref())?),
+            (false, _) => {
+                self.notes.write(&[])?;
+                Ok(self.data.write_all(text.as_ref())?)
+            }
         }
     }
 
@@ -64,6 +69,11 @@ impl Output {
         } else {
             self.note(text)
         }
+    }
+
+    /// Begins a wait. Its words are shown only if it takes long.
+    pub(crate) fn step(&self, text: &str) -> Step {
+        (self.notes).step(text, (!self.is_quiet).then_some(self.redraws))
     }
 
     /// Writes a line of data.
@@ -80,8 +90,7 @@ impl Output {
     /// Writes an error, a warning or progress, without a newline.
     pub(crate) fn raw_note(&mut self, text: impl AsRef<[u8]>) -> Result<(), CliError> {
         self.flush()?;
-        self.notes.write_all(text.as_ref())?;
-        Ok(self.notes.flush()?)
+        Ok(self.notes.write(text.as_ref())?)
     }
 
     /// Writes an error, a warning or progress as a line.

@@ -3,7 +3,7 @@
 use clap::Args;
 use shoal_api_types::objects::Service;
 use shoal_client::error::CliError;
-use shoal_scheduler::recovery::{CopiedData, DataOverview, Obstacle, Step};
+use shoal_scheduler::recovery::{CopiedData, DataOverview, Recovery, Refusal, Step};
 
 use crate::{format::words::harmless, restoring, session::Session, snapshot, zone::ZoneArgs};
 
@@ -84,71 +84,48 @@ pub(crate) async fn run(session: &mut Session, args: RecoverArgs) -> Result<(), 
     let lacks_voters = all.iter().any(|one| one.lacks_voters);
     if lacks_voters && services.iter().any(|one| one.spec.is_per_zone()) {
         return Err(CliError::failed(
-            "most voters of this zone can't be reached. If only its uplink is down, the zone goes on by itself: wait for it. Otherwise start its machines. Only if they are lost for good, remove them with shoal node rm --force",
+            "most machines of this zone can't be reached. If only its uplink is down, the zone goes on by itself: wait for it. Otherwise start its machines. Only if they are lost for good, remove them with shoal node rm --force",
         ));
     }
     if lacks_voters && all.iter().any(|one| one.mirror.is_some()) {
         session.out.note("warning: the missing machines may have later writes than this one. Starting one of them loses least")?;
     }
-    if (lacks_voters || all.iter().any(|one| one.may_still_run)) && !args.force {
-        return Err(CliError::failed(format!(
-            "machines are missing. If they run, but can't be reached from here, {name} would run twice. If you are sure that they are off, add --force"
-        )));
-    }
-    for data in all.iter().filter(|one| wanted_restore(one).is_none()) {
+    let recovery = Recovery::of(&all, args.force).map_err(|refusal| CliError::failed(match refusal {
+        Refusal::AwaitsLastCopy => format!("the machine with the data of {name} is still making its last copy. Try again in a moment"),
+        Refusal::Blocked(words) => harmless(&words),
+        _ => format!("machines are missing. If they run, but can't be reached from here, {name} would run twice. If you are sure that they are off, add --force"),
+    }))?;
+    for data in all.iter().filter(|one| one.wanted_restore().is_none()) {
         let words = harmless(&format!("{}: {}", data.name, data.words));
         match data.step {
             Step::Stay => session.out.line(&format!("Nothing to do for {words}"))?,
-            Step::Alone | Step::Blocked(Obstacle::NoMajority) => {}
-            Step::AwaitReturn | Step::TakeOver if data.mirror.is_some() => {
-                session.out.line(&words)?
-            }
-            Step::AwaitReturn => {
-                return Err(CliError::failed(format!(
-                    "the machine with the data of {name} is still making its last copy. Try again in a moment"
-                )));
-            }
-            Step::AwaitHealth | Step::LastCopy | Step::Restore if data.standby.is_some() => {
-                session.out.line(&words)?
-            }
-            _ => return Err(CliError::failed(words)),
+            Step::Alone | Step::Blocked(_) => {}
+            _ => session.out.line(&words)?,
         }
     }
-    restore(session, &services, &all, zone).await?;
+    restore(session, &services, &recovery.restores, zone).await?;
     // This comes last. Otherwise the cluster could begin a restore of its own.
-    if lacks_voters {
+    if recovery.starts_voters {
         let answer = session
             .client
             .post("/shoal/v1/voters/start?force=true", None)
             .await?;
         session.warn(&answer)?;
-        session.out.line("This machine is now the only voter, and tasks with their data here start within seconds. Start the other machines only where they reach this one")?;
+        session.out.line("This machine now goes on without the missing ones, and apps with their data here start within seconds. Start the other machines only where they reach this one")?;
     }
     Ok(())
-}
-
-/// The id of the copy that this command restores, and the node that gets it.
-fn wanted_restore(data: &CopiedData) -> Option<(String, Option<String>)> {
-    let waits = matches!(
-        data.step,
-        Step::AwaitReturn
-            | Step::AwaitHealth
-            | Step::Blocked(Obstacle::Manual | Obstacle::NoMajority | Obstacle::NoReplica)
-    );
-    waits.then_some((data.restorable.clone()?, data.standby.clone()))
 }
 
 async fn restore(
     session: &mut Session,
     services: &[Service],
-    all: &[CopiedData],
+    wanted: &[(String, Option<String>)],
     zone: Option<&str>,
 ) -> Result<(), CliError> {
-    let wanted = Vec::from_iter(all.iter().filter_map(wanted_restore));
     if wanted.is_empty() {
         return Ok(());
     }
-    let fetched = snapshot::restore::fetch(session, &wanted).await?;
+    let fetched = snapshot::restore::fetch(session, wanted).await?;
     // Meanwhile, the home may have returned, or the cluster may have restored the data itself.
     let now = copied(session, services, zone).await?;
     if wanted

@@ -21,7 +21,7 @@ use shoal_scheduler::{
 };
 
 use super::{format::words::harmless, session::Session};
-use crate::app::App;
+use crate::{app::App, job_words::Work};
 
 /// Time limit for a job of a node. Large volumes need days on a slow link.
 pub(super) const JOB_TIME_MAX: Duration = Duration::from_secs(30 * 86_400);
@@ -107,8 +107,9 @@ pub(crate) async fn check_unlocked(session: &Session) -> Result<(), CliError> {
 pub(super) async fn job<T: DeserializeOwned>(
     session: &Session,
     node: Option<&str>,
-    job: &impl serde::Serialize,
+    job: &impl Work,
 ) -> Result<T, CliError> {
+    let _step = session.out.step(job.activity());
     let target = Target::new("/shoal/v1/snapshots/jobs").maybe("node", node);
     let answer = session
         .client

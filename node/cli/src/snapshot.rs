@@ -4,7 +4,7 @@ pub(crate) mod file;
 mod mirrored;
 pub(crate) mod restore;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Args, Subcommand};
 use futures_util::{StreamExt, stream};
@@ -88,7 +88,7 @@ pub(crate) enum SnapshotCommand {
 /// Options of `snapshot ls`.
 #[derive(Args, Debug)]
 pub(crate) struct LsArgs {
-    /// List only the snapshots of the service with this name
+    /// List the snapshots of the service with this name, with its older copies
     service: Option<String>,
     #[command(flatten)]
     list: ListArgs,
@@ -307,7 +307,13 @@ async fn get(session: &mut Session, id: &str, args: &file::FileArgs) -> Result<(
 
 async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
     let zone = args.zone.checked(session).await?;
-    let (all, now) = (in_zone(session, args.service, zone).await?, (session.now)());
+    let is_summary = args.service.is_none() && args.list.format.is_none() && !args.list.quiet;
+    let (mut all, now) = (in_zone(session, args.service, zone).await?, (session.now)());
+    let left_out = if is_summary {
+        drop_older_copies(&mut all)
+    } else {
+        0
+    };
     let has_zones = all
         .iter()
         .any(|(machine, _)| machine.zone() != shoal_scheduler::spec::zone::DEFAULT);
@@ -354,7 +360,26 @@ async fn ls(session: &mut Session, args: LsArgs) -> Result<(), CliError> {
             ])
         },
     );
-    args.list.print(&mut session.out, layout, rows.collect())
+    args.list.print(&mut session.out, layout, rows.collect())?;
+    match left_out {
+        0 => Ok(()),
+        _ => session
+            .out
+            .note("Only the newest copies are listed. For all of them: shoal snapshot ls SERVICE"),
+    }
+}
+
+/// Keeps the newest good copy of each slot, and all that is no good copy. `all` is sorted by time. Returns how many are gone.
+fn drop_older_copies(all: &mut Vec<(Machine, KeptCopy)>) -> usize {
+    let (before, mut seen) = (all.len(), BTreeSet::new());
+    all.reverse();
+    all.retain(|(machine, one)| {
+        let is_copy = one.is_standby || (one.purpose.is_none() && !one.found.is_set_aside);
+        let slot = (one.found.slot.clone(), machine.zone().to_owned());
+        !is_copy || one.found.is_damaged || seen.insert(slot)
+    });
+    all.reverse();
+    before - all.len()
 }
 
 async fn rm(session: &mut Session, ids: &[String]) -> Result<(), CliError> {
@@ -402,7 +427,10 @@ async fn verify(session: &mut Session, service: Option<String>) -> Result<(), Cl
     }
     failures
         .extend((count == 0).then(|| "there are no such copies: see shoal snapshot ls".to_owned()));
-    if failures.iter().any(|one| one.ends_with(": damaged")) {
+    if failures
+        .iter()
+        .any(|one| shoal_scheduler::phrases::reports_damage(one))
+    {
         failures.push("Copies that shoal volume ls shows are repaired in their next round. Delete other damaged ones with shoal snapshot rm".to_owned());
     }
     if failures.is_empty() {

@@ -31,6 +31,7 @@ pub(crate) async fn run(session: &mut Session, command: SwarmCommand) -> Result<
     let SwarmCommand::Leave(args) = command;
     let target = Target::new("/swarm/leave").maybe("force", args.force.then_some(1));
     let client = session.client.patient(LEAVE_TIMEOUT);
+    let _step = session.out.step("Waiting until the tasks have stopped");
     client.post(&target, None).await?;
     session.out.line(
         "Node left the swarm. Its old state is kept in its data directory, in a folder named set-aside-NUMBER. \

@@ -62,6 +62,21 @@ const field = (label, about, placeholder, read = () => "") => (action) => html`
 /** An action without a plan, which the user only has to confirm. */
 const asking = (verb, Kind, words, subject) => ({ verb, subject, hasNoPlan: true, Fields: () => html`<p>${words}</p>`, request: ({ id, app }) => ({ Kind, Id: id, App: app?.Name }) });
 
+function MoveFields({ volume, nodes }) {
+  const others = nodes.filter((node) => node.Status === "ready" && node.Name !== volume.Node);
+  return html`
+    <label>To <select name="node" required>${others.map((node) => html`<option value=${node.ID}>${node.Name}</option>`)}</select></label>
+    <p class="faint">The app stops only while its last changes are copied.</p>`;
+}
+
+function RecoverFields({ remedy }) {
+  return html`
+    <p>The app goes on with the newest data within reach. If that is a copy, it lacks later writes. Starting the missing machines loses nothing.</p>
+    ${remedy.Force && html`<label class="check"><input type="checkbox" required /> The missing machines are off. If they run, the app runs twice.</label>`}`;
+}
+
+const remedy = (verb, Fields) => ({ verb, hasNoPlan: true, Fields, request: ({ remedy }) => ({ Kind: "Remedy", Remedy: remedy }) });
+
 // For each action: the words on its button, its fields, and the request for the values of these fields.
 const ACTIONS = {
   Up: { verb: "Deploy", request: ({ app, body }) => ({ Kind: "Up", App: app.Name, ...body }) },
@@ -127,6 +142,15 @@ const ACTIONS = {
   Rollback: { verb: "Roll back", request: ({ service }) => ({ Kind: "Rollback", Service: service.Name }) },
   Drain: { verb: "Drain", request: ({ node }) => ({ Kind: "Availability", Node: node.ID, Availability: "drain" }) },
   Activate: { verb: "Activate", request: ({ node }) => ({ Kind: "Availability", Node: node.ID, Availability: "active" }) },
+  Move: {
+    verb: "Move",
+    Fields: MoveFields,
+    request: ({ volume }, form) => ({ Kind: "Move", Service: volume.Service, Slot: Number(volume.Slot), Node: form.node }),
+  },
+  Rebalance: { verb: "Spread", subject: "the apps", request: () => ({ Kind: "Rebalance" }) },
+  RemedyRecover: remedy("Recover", RecoverFields),
+  RemedyActivate: remedy("Activate", () => html`<p>The machine starts apps again.</p>`),
+  RemedyDrill: remedy("Drill", () => html`<p>The app is started from a throwaway copy. The real app is left alone.</p>`),
   Settle: {
     verb: "Settle",
     Fields: SettleFields,

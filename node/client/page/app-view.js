@@ -60,7 +60,9 @@ function OneOf({ label, items, show }) {
 
 /** The log of a service also has what its earlier tasks printed before they ended. */
 function ServiceLogs({ services }) {
-  return html`<${OneOf} label="Services" items=${byName(services)} show=${(service) => html`<${Logs} of="services" id=${service.ID} />`} />`;
+  const together = services.length > 1 ? [{ Name: "All", services }] : [];
+  const show = (one) => html`<${Logs} of="services" id=${one.ID} services=${one.services} />`;
+  return html`<${OneOf} label="Services" items=${[...together, ...byName(services)]} show=${show} />`;
 }
 
 function StoredFiles(shared) {

@@ -46,6 +46,16 @@ function Connection({ overview, lostAt, backAt, why }) {
   return Date.now() - backAt < 10000 && html`<p class="banner good">Connected again.</p>`;
 }
 
+/** What the cluster would accept now, to end an alarm. */
+function Remedies({ overview, act }) {
+  const button = (remedy) => {
+    const subject = remedy.App ?? remedy.Machine;
+    return html`<button onClick=${() => act({ kind: `Remedy${remedy.Kind}`, remedy, subject })}>${remedy.Kind} ${subject}</button>`;
+  };
+  const known = (overview.Remedies ?? []).filter((remedy) => ["Recover", "Activate", "Drill"].includes(remedy.Kind));
+  return known.length > 0 && html`<p class="buttons" role="group" aria-label="Remedies">${known.map(button)}</p>`;
+}
+
 function Problems({ overview, act }) {
   const alarms = overview.Alarms.map((text) => html`<p key=${text} class="banner bad">${text}</p>`);
   const conflicts = overview.Services.filter((service) => service.Conflicts.length > 0);
@@ -56,6 +66,7 @@ function Problems({ overview, act }) {
     ${alarms.slice(0, shown)}
     ${alarms.length > shown && html`<details><summary>${alarms.length - shown} more</summary>${alarms.slice(shown)}</details>`}
     ${warnings.map((text) => html`<p key=${text} class="banner warn">${text}</p>`)}
+    <${Remedies} overview=${overview} act=${act} />
     ${conflicts.map((service) => html`<p key=${service.ID} class="banner warn">
       ${service.Name} was changed on two sides of a partition.
       <button onClick=${() => act({ kind: "Settle", service })}>Settle the conflict</button>

@@ -10,7 +10,7 @@ function state(volume) {
   return volume.BackedUpAt && isFine ? ["backed up", "good"] : ["not protected", "warn"];
 }
 
-function Volume({ volume, mirror, now }) {
+function Volume({ volume, mirror, now, nodes, act }) {
   const [words, tone] = state(volume);
   const ago = (time) => (time ? `${span(now - time)} ago` : "never");
   const copy = (one) => {
@@ -27,14 +27,17 @@ function Volume({ volume, mirror, now }) {
       <dt>Backup</dt><dd>${volume.IsBackupDamaged ? "damaged" : ago(volume.BackedUpAt)}</dd>
       <dt>Verified</dt><dd>${ago(volume.VerifiedAt)}</dd>
     </dl>
+    ${nodes.length > 1 && html`<p class="foot buttons">
+      <button aria-label="Move ${volume.Name}" onClick=${() => act({ kind: "Move", volume, nodes, subject: `the data of ${volume.Service}` })}>Move</button>
+    </p>`}
   </section>`;
 }
 
-export function Data({ overview }) {
+export function Data({ overview, act }) {
   const { Volumes = [], LeftOut = [], Mirrors = {}, Schedule } = overview.Protection ?? {};
   return html`
     ${!Schedule && html`<p>No backups are scheduled. Change that under <a href="#settings">Settings</a>.</p>`}
     ${LeftOut.map((one) => html`<p class="banner warn">Copies and backups leave out ${one.Name} of ${one.Service}: ${one.Reason}</p>`)}
     ${Volumes.length === 0 && html`<p>No service has a volume.</p>`}
-    <div class="cards">${byName(Volumes).map((volume) => html`<${Volume} volume=${volume} mirror=${Mirrors[volume.Name]} now=${overview.Time} />`)}</div>`;
+    <div class="cards">${byName(Volumes).map((volume) => html`<${Volume} volume=${volume} mirror=${Mirrors[volume.Name]} now=${overview.Time} nodes=${overview.Nodes} act=${act} />`)}</div>`;
 }

@@ -1,4 +1,4 @@
-// The log of a task, or of all tasks of a service, which goes on while they print more.
+// The log of a task, or of the services of an app, which goes on while they print more.
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./vendor/preact.js";
 import { pause, pieces, request } from "./server.js";
@@ -7,6 +7,8 @@ import { useWindow } from "./window.js";
 // Only this many characters are kept, so that the page can stay open for weeks.
 const LENGTH_MAX = 200000;
 const DRAW_EVERY_MS = 200;
+const MERGED_LINES_MAX = 1000;
+const MERGE_EVERY_MS = 2000;
 const HEADER_BYTES = 8;
 const COLOURS_AND_MOVES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
 
@@ -54,8 +56,40 @@ async function follow(path, signal, setText, setNote) {
   }
 }
 
-/** `of` is "tasks" or "services". */
-export function Logs({ id, of = "tasks" }) {
+/** The lines that a service has printed after a time, each with its time. */
+async function linesAfter(service, last, signal) {
+  const since = last ? `&since=${Math.floor(Date.parse(last) / 1000)}` : "";
+  const answer = await request(`api/services/${service.ID}/logs?stdout=1&stderr=1&timestamps=1&tail=500${since}`, { signal });
+  let [text, decoder] = ["", new TextDecoder()];
+  for await (const bytes of withoutFrames(answer)) text = (text + decoder.decode(bytes, { stream: true })).slice(-LENGTH_MAX);
+  const all = [...text.matchAll(/^(\d{4}-\S+Z) (.*)$/gm)].map(([, time, line]) => ({ time, line: `${service.Name} | ${line}\n` }));
+  return all.filter(({ time }) => time > last);
+}
+
+/** Asks the services in turn, because a browser has only six connections for all of its tabs. */
+async function merge(services, signal, setText, setNote) {
+  let [all, last] = [[], new Map()];
+  while (!signal.aborted) {
+    const notes = [];
+    for (const service of services) {
+      try {
+        const lines = await linesAfter(service, last.get(service) ?? "", signal);
+        last.set(service, lines.reduce((newest, { time }) => (time > newest ? time : newest), last.get(service) ?? ""));
+        all.push(...lines);
+      } catch (error) {
+        notes.push(`The log of ${service.Name} can't be read now: ${error.message}`);
+      }
+    }
+    if (signal.aborted) return;
+    all = all.toSorted((one, other) => one.time.localeCompare(other.time)).slice(-MERGED_LINES_MAX);
+    setText(all.map(({ line }) => line).join("").slice(-LENGTH_MAX).replace(COLOURS_AND_MOVES, ""));
+    setNote(notes.join(" "));
+    await pause(MERGE_EVERY_MS);
+  }
+}
+
+/** `of` is "tasks" or "services". With `services`, their logs are shown together. */
+export function Logs({ services, id = services?.map((one) => one.ID).join(), of = "tasks" }) {
   const [[text, setText], [note, setNote]] = [useState(""), useState("")];
   const [box, isAtEnd] = [useRef(), useRef(true)];
   // A browser has only six connections for all of its tabs.
@@ -63,7 +97,8 @@ export function Logs({ id, of = "tasks" }) {
   useEffect(() => {
     const end = new AbortController();
     setText("");
-    if (id && !isHidden) follow(`${of}/${id}`, end.signal, setText, setNote);
+    if (id && !isHidden && services) merge(services, end.signal, setText, setNote);
+    else if (id && !isHidden) follow(`${of}/${id}`, end.signal, setText, setNote);
     return () => end.abort();
   }, [id, isHidden]);
   useLayoutEffect(() => {

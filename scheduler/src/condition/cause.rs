@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use super::Remedy;
 use crate::{
     spec::{Protocol, zone},
     view::{harmless, utc},
@@ -270,8 +271,11 @@ impl Cause {
                 why,
                 is_of_backup,
             } => format!(
-                "{app} has failed its drill on {machine}: {why}. To try again: shoal drill {}{app}",
-                if *is_of_backup { "--backup " } else { "" }
+                "{app} has failed its drill on {machine}: {why}. To try again: {}",
+                Remedy::Drill {
+                    app: app.clone(),
+                    is_of_backup: *is_of_backup
+                }
             ),
             Self::Restored {
                 slot,

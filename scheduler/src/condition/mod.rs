@@ -7,6 +7,7 @@ mod alarms;
 mod cause;
 mod data;
 mod machines;
+mod remedy;
 mod services;
 mod sites;
 mod subject;
@@ -15,10 +16,12 @@ use std::time::Duration;
 
 pub use alarms::{Alarms, OpenAlarms};
 pub use cause::{Cause, Crash, Loss, NEARLY_FULL_PERCENT, ROOM_PLANNED_EVERY};
+pub use remedy::remedies;
 pub use services::ailment;
 pub use sites::{of_addresses, of_sites};
 pub use subject::Subject;
 
+pub use crate::recovery::Remedy;
 use crate::{
     recovery::DataOverview,
     view::{ClusterView, ZoneView},

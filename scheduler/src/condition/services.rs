@@ -6,6 +6,7 @@ use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{Cause, Condition, Crash, Subject};
 use crate::{
+    phrases::Wait,
     recovery::{DataOverview, Step},
     spec::Extras,
     task::{ServiceId, Slot, TaskState},
@@ -38,7 +39,7 @@ pub(super) fn all(
         {
             let runs = runs(view, overview, service, *slot);
             let slot = failures::slot_name(view, service, *slot);
-            let reason = reason.chars().take(REASON_MAX).collect();
+            let reason = for_owners(overview, *id, reason);
             let cause = match runs {
                 true => Cause::Stuck { slot, reason },
                 false => Cause::Waits { slot, reason },
@@ -59,6 +60,15 @@ pub(super) fn all(
     });
     all.extend(unproven.map(|service| about(service.id, Cause::Unproven)));
     all
+}
+
+/// The rule for data knows better than a task why it gets no lease, and what to do.
+fn for_owners(overview: &DataOverview, service: ServiceId, reason: &str) -> String {
+    let mut all = overview.copied.iter();
+    let data = all.find(|one| one.step != Step::Stay && one.services.contains(&service));
+    let data = data.filter(|_| Wait::of(reason) == Wait::Lease);
+    let words = data.map_or(reason, |data| &data.words);
+    words.chars().take(REASON_MAX).collect()
 }
 
 /// Whether a slot has a task that works. One whose data is in trouble may be frozen.

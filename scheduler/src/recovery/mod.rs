@@ -8,18 +8,24 @@
 //! The home, the standby nodes and all that users see evaluate the same function. It only says what should happen.
 //! Leases keep two nodes from writing, even if they see different situations.
 
+mod by_hand;
 mod drill;
 mod findings;
 mod overview;
+mod remedy;
 #[cfg(test)]
 mod tests;
 mod words;
 
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use by_hand::{Recovery, Refusal};
 pub use drill::{Drill, DrillSource};
 pub use findings::{DiskFault, Finding, OtherWriter};
 pub use overview::{CopiedData, DataOverview, MirrorState, PlannedWork};
+#[doc(hidden)]
+pub use remedy::Remedy;
 use serde::{Deserialize, Serialize};
 
 use crate::observed::Persistence;
@@ -37,6 +43,8 @@ pub(crate) struct Situation {
     pub(crate) subject: String,
     pub(crate) home_name: String,
     pub(crate) home: Home,
+    /// Whether a silent home still answers, because its shutdown has not ended.
+    pub(crate) is_shutting_down: bool,
     /// `None`: only users restore copies.
     pub(crate) restore_after: Option<Duration>,
     /// Whether this node reaches most voters.
@@ -221,6 +229,27 @@ impl Situation {
                 ..
             }
         ) && self.restore_after.is_none()
+    }
+
+    /// Whether its tasks can't run until most voters are back, or replaced.
+    pub(crate) const fn lacks_voters(&self) -> bool {
+        !self.has_majority && self.restore_after.is_some()
+    }
+
+    /// The copy that a user could restore now.
+    pub(crate) fn restorable(&self) -> Option<&NewestCopy> {
+        let copy = self.copy.as_ref();
+        copy.filter(|copy| !self.has_all_writes() && (copy.is_last || !self.is_shutting_down))
+    }
+
+    /// How long it takes from now until a restore begins by itself, if the home stays away.
+    pub(crate) fn restores_in(&self) -> Option<Duration> {
+        match self.home {
+            Home::Silent { missed_for, .. } if self.step() == Step::AwaitReturn => {
+                self.wait().checked_sub(missed_for)
+            }
+            _ => None,
+        }
     }
 
     /// Whether a restore would drop writes that a node within reach has.

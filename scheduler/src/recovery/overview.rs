@@ -77,6 +77,9 @@ pub struct CopiedData {
     pub words: String,
     /// The id of the copy that a user could restore. `None`: there is none, or the present data can be read.
     pub restorable: Option<String>,
+    /// When a restore begins by itself if its home stays away, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restores_at: Option<u64>,
     /// The id of the node that would get it. `None`: its home is healthy, or no node can take it.
     pub standby: Option<String>,
     /// Whether its tasks may still run on a home that is only cut off.
@@ -153,7 +156,7 @@ impl DataOverview {
         let failing = self.copied.iter().filter(|one| one.step != Step::Stay);
         let failing = failing.map(|one| format!("{}: {}", one.name, one.words));
         let slowed = self.copied.iter().filter_map(|one| {
-            let every = crate::spec::quantity::duration_text(one.slowed_to?.as_nanos().try_into().ok()?);
+            let every = crate::spec::quantity::short_text(one.slowed_to?);
             let advice = if one.mirror.is_some() { "" } else { " With --mirror, a failover loses nothing." };
             Some(format!("{} is copied only every {every}, because its changing files are too large or too many for a short pause. A restore may lose that much.{advice} To copy more often, give --copy-every, or raise the volume's pause_share", one.name))
         });

@@ -48,6 +48,7 @@ fn situations() -> Vec<Situation> {
                 subject: "shop".to_owned(),
                 home_name: "pi-1".to_owned(),
                 home: home.clone(),
+                is_shutting_down: false,
                 restore_after: (bits & 1 != 0).then_some(MINUTE),
                 has_majority: bits & 2 != 0,
                 copy: (bits & 4 != 0).then(|| NewestCopy {

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use super::{Home, Obstacle, Silence, Situation, Standby, Step};
+use super::{Home, Obstacle, Remedy, Silence, Situation, Standby, Step};
 use crate::{
-    spec::quantity::duration_text,
+    spec::quantity::short_text,
     view::{harmless, utc},
 };
 
@@ -55,7 +55,10 @@ impl Situation {
 
     fn outlook(&self) -> String {
         let (home, copy) = (&self.home_name, self.copy_text());
-        let recover = format!("shoal recover {}", self.subject);
+        let recover = Remedy::Recover {
+            app: self.subject.clone(),
+            force: self.lacks_voters() || self.may_still_run(),
+        };
         let loss = match self.has_last_copy() {
             true => "That loses nothing".to_owned(),
             false if self.home == Home::Removed => "That loses later writes".to_owned(),
@@ -83,15 +86,18 @@ impl Situation {
                 format!("no replica can take over: {why}. Solve that, or bring {home} back")
             }
             Step::Blocked(Obstacle::NoMajority) if self.replicas.is_some() => format!(
-                "most voters are missing, so nobody knows which replica has all writes. Start them. If they are lost, go on with the replica that is left: {recover} --force"
+                "most machines are missing, so nobody knows which replica has all writes. Start them. If they are lost, go on with the replica that is left: {recover}"
             ),
             Step::Alone => format!(
-                "the task can't run while most voters are missing, and is frozen when its lease ends. Start them. If they are off, go on alone without any loss: {recover} --force"
+                "it is frozen while most machines are missing, so that it never runs twice. Start them. If they are off, go on alone without any loss: {recover}"
             ),
             Step::AwaitHealth if self.is_readable() => {
                 "if that lasts, the data moves to another machine without any loss".to_owned()
             }
             Step::AwaitHealth => format!("if that lasts, {copy} is restored on another machine"),
+            Step::AwaitReturn if self.restorable().is_none() => {
+                format!("its last copy is being made, and is restored after {}", self.wait_text())
+            }
             Step::AwaitReturn => format!(
                 "after {}, {copy} is restored. {loss}. To restore it now: {recover}",
                 self.wait_text()
@@ -120,22 +126,25 @@ impl Situation {
             Step::Blocked(Obstacle::Manual) if self.is_readable() => format!(
                 "it does not move by itself. {repair}. Or shut it down, which makes a last copy, and then type: {recover}"
             ),
+            Step::Blocked(Obstacle::Manual) if self.restorable().is_none() => {
+                "its last copy is being made, which only you restore".to_owned()
+            }
             Step::Blocked(Obstacle::Manual) if self.may_still_run() => {
-                format!("only you restore {copy}. {loss}. If {home} is off: {recover} --force")
+                format!("only you restore {copy}. {loss}. If {home} is off: {recover}")
             }
             Step::Blocked(Obstacle::Manual) => {
                 format!("only you restore {copy}. {loss}. To restore it: {recover}")
             }
             Step::Blocked(Obstacle::NoMajority) if self.is_readable() => format!(
-                "the data can't move while most voters are missing. Start them. If they are off: {recover} --force"
+                "the data can't move while most machines are missing. Start them. If they are off: {recover}"
             ),
             Step::Blocked(Obstacle::NoMajority) => format!(
-                "most voters are missing, so only you can restore {copy}. {loss}. If the missing machines are off: {recover} --force"
+                "most machines are missing, so only you can restore {copy}. {loss}. If the missing machines are off: {recover}"
             ),
         }
     }
 
-    fn without_replica(&self, recover: &str) -> String {
+    fn without_replica(&self, recover: &Remedy) -> String {
         let absent = self.replicas.iter().flat_map(|all| &all.absent);
         let names = Vec::from_iter(
             absent
@@ -163,6 +172,6 @@ impl Situation {
     }
 
     fn wait_text(&self) -> String {
-        duration_text(i64::try_from(self.wait().as_nanos()).unwrap_or(i64::MAX))
+        short_text(self.wait())
     }
 }

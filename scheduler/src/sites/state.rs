@@ -4,9 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     Issuer, issuers,
-    troubles::{FAULT, closed, unanswered, uncertified},
+    troubles::{closed, unanswered, uncertified},
 };
 use crate::{
+    phrases::CERTIFICATE_FAULT,
     spec::{ServiceSpec, Site},
     task::{ServiceId, TaskState},
     view::{ClusterView, ServiceView, harmless, utc},
@@ -114,7 +115,7 @@ impl CertificateFacts {
             ),
             None => return None,
         };
-        Some((health, format!("{FAULT} {words}")))
+        Some((health, format!("{CERTIFICATE_FAULT} {words}")))
     }
 }
 

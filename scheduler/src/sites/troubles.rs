@@ -6,12 +6,10 @@ use super::{Issuer, certificate};
 use crate::view::NodeStatus;
 use crate::{
     observed::PortTrouble,
+    phrases,
     spec::{Protocol, SITE_PORTS, ServiceSpec},
     view::{ClusterView, NodeView, ServiceView},
 };
-
-/// How all sentences about a certificate that is in use begin.
-pub(super) const FAULT: &str = "its certificate";
 
 /// Describes what is wrong with the sites of a service, one sentence each.
 #[must_use]
@@ -66,7 +64,7 @@ fn refused(
 ) -> String {
     let (site, words) = (&trouble.site, trouble.words.trim_end_matches('.'));
     let issuer = Issuer::of(site, spec);
-    if words.starts_with(FAULT) {
+    if phrases::is_about_certificate_in_use(words) {
         return format!("warning: https://{site}: {words}");
     }
     if matches!(issuer, Issuer::Given(_)) {
@@ -138,7 +136,7 @@ pub(super) fn uncertified<'a>(view: &'a ClusterView, host: &str) -> Option<&'a s
         .filter(|node| !node.is_demoted)
         .flat_map(|node| &node.port_troubles);
     reports
-        .find(|one| one.site == host && !one.words.starts_with(FAULT))
+        .find(|one| one.site == host && !phrases::is_about_certificate_in_use(&one.words))
         .map(|one| one.words.as_str())
 }
 

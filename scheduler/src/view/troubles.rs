@@ -9,8 +9,8 @@ use shoal_membership::{
 
 use super::{ClusterView, NodeStatus, TaskView};
 use crate::{
+    phrases::{self, Wait},
     task::{ServiceId, Slot, TaskState},
-    volume::MOVING,
 };
 
 /// A slot is in trouble when it has waited for this long.
@@ -64,7 +64,7 @@ impl ClusterView {
                 .pending_since
                 .get(&(service, slot))
                 .is_some_and(|since| now.saturating_sub(*since) >= WAIT_MAX);
-            if has_lasted && !reason.starts_with(MOVING) {
+            if has_lasted && Wait::of(reason) != Wait::Move {
                 all.push(Trouble::Waits(service, slot, reason.to_owned()));
             }
         }
@@ -80,36 +80,8 @@ impl TaskView {
                 && task.desired <= TaskState::Running
                 && task.state < TaskState::Starting
         })?;
-        // Reports of all versions have the reason only in words.
-        let reason = task
-            .message
-            .strip_prefix("preparing; ")
-            .unwrap_or(&task.message);
-        let is_lack = names_a_lack(reason);
+        let reason = phrases::without_state(&task.message);
+        let is_lack = matches!(Wait::of(reason), Wait::Lease | Wait::File);
         (is_lack && !bugs::is_planted(PlantedBug::WaitingTaskUnnoticed)).then_some(reason)
-    }
-}
-
-fn names_a_lack(reason: &str) -> bool {
-    let begins_with = |all: &[&str]| all.iter().any(|words| reason.starts_with(words));
-    // These go on with names that users have chosen.
-    let waits_for_others = begins_with(&[
-        "waits for service ",
-        "waits because ",
-        "waits until a task of ",
-    ]);
-    begins_with(&["secret ", "config ", "waits until the nodes agree"])
-        || (!waits_for_others
-            && [" voters", " lease"]
-                .iter()
-                .any(|word| reason.contains(word)))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_name_of_an_awaited_service_is_not_taken_for_a_lack() {
-        let reasons = ["waits for its lease", "waits for service leases_db"];
-        assert_eq!(reasons.map(super::names_a_lack), [true, false]);
     }
 }

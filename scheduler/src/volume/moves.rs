@@ -7,7 +7,7 @@ use shoal_membership::NodeId;
 use crate::observed::{MoveReport, MoveStage};
 
 /// While the data of a slot is on its way to another node, the state of the move begins with these words.
-pub const MOVING: &str = "moving to ";
+pub const MOVING: &str = crate::phrases::MOVING;
 
 /// A volume that moves to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

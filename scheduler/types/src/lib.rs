@@ -7,5 +7,7 @@ pub mod data_refusal;
 pub mod generic;
 pub mod harmless;
 pub mod machine;
+#[doc(hidden)]
+pub mod phrases;
 pub mod spec;
 pub mod task;

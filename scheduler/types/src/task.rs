@@ -160,7 +160,7 @@ pub struct TaskAddress {
 numbered!(TaskAddress { 1 network required, 2 address required });
 
 /// The beginning of the remark on a task whose image is on its way.
-pub const FETCHING: &str = "fetching image";
+pub const FETCHING: &str = crate::phrases::FETCHING;
 
 /// The maximum number of tasks that a node reports to the others, ended ones included.
 pub const REPORTED_MAX: usize = 2_048;
@@ -236,7 +236,7 @@ impl TaskReport {
     /// Whether the engine calls the task's container unhealthy, and the task goes on all the same.
     #[must_use]
     pub fn is_unhealthy(&self) -> bool {
-        !self.state.is_terminal() && self.message.contains(crate::spec::Extras::UNHEALTHY)
+        !self.state.is_terminal() && crate::phrases::is_unhealthy(&self.message)
     }
 
     /// A running task of which nothing else is known.

@@ -18,6 +18,7 @@ mod orders;
 mod outages;
 mod owners;
 mod projects;
+mod remedies;
 mod roles;
 mod rounds;
 mod script;
@@ -190,6 +191,9 @@ pub fn explore(case: &Case, features: &[Feature]) -> Exploration {
         }
         if run.has(Feature::Memory) {
             household::run(case.seed)?;
+        }
+        if run.has(Feature::Projects) {
+            remedies::run(case.seed)?;
         }
         match run.has(Feature::Rounds) {
             true => rounds::run(case.seed),

@@ -112,7 +112,7 @@ fn from_root(known: &BTreeSet<Path>, module: &[String], path: Path) -> Option<Pa
     Some([base.as_slice(), names].concat())
 }
 
-fn is_test(path: &str) -> bool {
+pub(crate) fn is_test(path: &str) -> bool {
     path.contains("/tests/") || path.ends_with("/tests.rs")
 }
 

@@ -18,6 +18,7 @@ mod pages;
 mod peer;
 mod releases;
 mod security;
+mod sentences;
 mod tree;
 
 /// Fails if there are findings, and prints them. Each finding names its place and what to do.

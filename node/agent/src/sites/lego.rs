@@ -27,7 +27,7 @@ pub(super) enum LegoError {
     Line(usize),
     #[error("the line {0}=... is missing")]
     Unset(&'static str),
-    #[error("the program lego is needed. Install it on each manager: sudo apt install lego")]
+    #[error("the program lego is needed. Install it on each machine: sudo apt install lego")]
     NotInstalled,
     #[error("lego can't run: {0}")]
     Io(#[from] io::Error),

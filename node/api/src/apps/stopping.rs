@@ -74,7 +74,7 @@ pub(crate) async fn route(
     if let Some(task) = holder.filter(|task| !stops || can_halt(task.node)) {
         if action == "restart" && handle.engine.is_frozen(&task.report.container) {
             return ApiError::Unavailable(format!(
-                "can't restart container {name}: it is frozen until its machine reaches most voters"
+                "can't restart container {name}: it is frozen until its machine reaches most others"
             ))
             .into_response();
         }

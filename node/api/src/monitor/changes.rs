@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use shoal_api_types::apps::{NOTIFY_LABEL, project::Revision};
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    access::machine_files,
     registry::{Key, kind},
-    spec::Availability,
+    spec::{Availability, ServiceSpec},
     task::{ServiceId, Slot, TaskState},
     update::Stage,
     view::{ClusterView, FileView, NodeView, ServiceView},
+    volume::SCHEDULE_LABEL,
 };
 
 use super::failures::{is_believed, node_name, slot_name};
@@ -61,30 +64,11 @@ pub(super) fn between(before: &ClusterView, after: &ClusterView) -> Vec<Change> 
             format!("{} was removed from the cluster", node.hostname),
         )
     }));
-    let names = |view: &ClusterView| {
-        let networks = view
-            .networks
-            .values()
-            .map(|one| ((kind::NETWORK, one.id.0), one.spec.name.clone()));
-        let services = view
-            .services
-            .values()
-            .map(|one| ((kind::SERVICE, one.id.0), one.spec.name.clone()));
-        let file = |kind| move |one: &FileView| ((kind, one.id.0), one.spec.name.clone());
-        let files = view
-            .secrets
-            .values()
-            .map(file(kind::SECRET))
-            .chain(view.configs.values().map(file(kind::CONFIG)));
-        BTreeMap::from_iter(networks.chain(files).chain(services))
-    };
-    let (old, new) = (names(before), names(after));
+    let (old, new) = (objects(before), objects(after));
     for (some, others, what) in [(&old, &new, "removed"), (&new, &old, "created")] {
         let only = some.iter().filter(|(key, _)| !others.contains_key(key));
         changes.extend(
-            only.map(|((kind, _), name)| {
-                order(kind, name, format!("The {kind} {name} was {what}"))
-            }),
+            only.map(|((kind, _), (name, title))| order(kind, name, format!("{title} was {what}"))),
         );
     }
     for (old, new) in after
@@ -95,6 +79,40 @@ pub(super) fn between(before: &ClusterView, after: &ClusterView) -> Vec<Change> 
         changes.extend(of_spec(old, new).into_iter().chain(of_update(old, new)));
     }
     changes
+}
+
+/// What a person has made, by its kind and id, with its name and the words for it. The networks and files of an app come and go with it.
+fn objects(view: &ClusterView) -> BTreeMap<(&'static str, u128), (&str, String)> {
+    let is_own = |labels: &BTreeMap<String, String>| !labels.contains_key(ServiceSpec::STACK_LABEL);
+    let networks = view
+        .networks
+        .values()
+        .filter(|one| is_own(&one.spec.labels));
+    let networks = networks.map(|one| ((kind::NETWORK, one.id.0), &one.spec.name));
+    let services = (view.services.values()).map(|one| ((kind::SERVICE, one.id.0), &one.spec.name));
+    let named = (networks.chain(services))
+        .map(|(key, name)| (key, (name.as_str(), format!("The {} {name}", key.0))));
+    let files = [(kind::SECRET, &view.secrets), (kind::CONFIG, &view.configs)];
+    let files = files.into_iter().flat_map(|(kind, all)| {
+        let own = all.values().filter(move |one| is_own(&one.spec.labels));
+        own.filter_map(move |one| Some(((kind, one.id.0), (&*one.spec.name, title(kind, one)?))))
+    });
+    named.chain(files).collect()
+}
+
+/// `None`: Shoal keeps something of its own in it.
+fn title(kind: &str, file: &FileView) -> Option<String> {
+    let (name, labels) = (&file.spec.name, &file.spec.labels);
+    if labels.contains_key(NOTIFY_LABEL) {
+        return Some("A recipient of messages".to_owned());
+    }
+    if labels.contains_key(SCHEDULE_LABEL) {
+        return Some("A schedule of backups".to_owned());
+    }
+    let is_internal = machine_files::has_name(name)
+        || Revision::parse(name).is_some()
+        || labels.keys().any(|label| label.starts_with("shoal."));
+    (!is_internal).then(|| format!("The {kind} {name}"))
 }
 
 fn of_node(before: Option<&NodeView>, after: &NodeView) -> Option<Change> {

@@ -106,7 +106,7 @@ pub(super) async fn send(uri: &Uri, text: &str) -> Result<(), BoxError> {
     let output = curl.wait_with_output().await?;
     match output.status.code() {
         Some(0) => Ok(()),
-        Some(MISSING) => Err("e-mail needs curl on each manager: sudo apt install curl".into()),
+        Some(MISSING) => Err("e-mail needs curl on each machine: sudo apt install curl".into()),
         _ => Err(String::from_utf8_lossy(&output.stderr)
             .lines()
             .next()

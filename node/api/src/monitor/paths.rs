@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_net::balancer::Blockage;
 use shoal_scheduler::{
     condition::Cause,
+    phrases,
     spec::PublishMode,
     view::{ClusterView, NodeStatus, NodeView, ServiceView, range_troubles},
 };
@@ -70,7 +70,7 @@ pub(super) fn obstacle(view: &ClusterView, service: &ServiceView) -> Option<Caus
     let name = &service.spec.name;
     let blocked = ready(view).find_map(|node| {
         let words =
-            range_troubles(view, node, service).find(|words| words.starts_with(Blockage::START))?;
+            range_troubles(view, node, service).find(|words| phrases::is_about_firewall(words))?;
         let has_task = view
             .tasks
             .values()
@@ -100,4 +100,13 @@ pub(super) fn obstacle(view: &ClusterView, service: &ServiceView) -> Option<Caus
             })
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_words_about_a_firewall_are_recognised() {
+        let words = shoal_net::balancer::Blockage::START;
+        assert!(shoal_scheduler::phrases::is_about_firewall(words));
+    }
 }

@@ -209,9 +209,7 @@ pub(crate) async fn plan(
     let (mut warnings, changes) = planned.check(&handle).await?;
     // Nothing has happened yet, so a rollback would undo another update.
     for warning in &mut warnings {
-        if let Some((fact, _)) = warning.split_once(". To undo that:") {
-            *warning = fact.replacen(" now has ", " would have ", 1);
-        }
+        *warning = shoal_scheduler::phrases::as_planned(warning);
     }
     let question = |reply| Question::Forecast { changes, reply };
     let mut plan = ask(&handle, question).await?;

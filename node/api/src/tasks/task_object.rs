@@ -6,12 +6,12 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use shoal_api_types::objects::{ContainerStatus, PortStatus, Task, TaskStatus, Version};
 use shoal_scheduler::{
+    phrases,
     reconcile::DRAIN_LIMIT,
     sites,
     spec::{Availability, PortConfig, PublishMode},
     task::{ServiceId, Slot, TaskId, TaskReport, TaskState},
     view::{ClusterView, PendingSlot, ServiceView, TaskView, port_troubles, range_troubles},
-    volume::OUTDATED,
 };
 
 use super::{task_notes::notes_about_data, task_template::Templates};
@@ -101,18 +101,7 @@ fn trouble(error: &str, message: &str, notes: Vec<String>) -> String {
     if !error.is_empty() {
         return error.to_owned();
     }
-    // The first part of a message names the state. Remarks follow.
-    let remarks = message.split("; ").skip(1);
-    let told = remarks.filter(|remark| {
-        let starts = [
-            "waits ",
-            "secret ",
-            "config ",
-            OUTDATED,
-            shoal_scheduler::task::FETCHING,
-        ];
-        remark.contains("limit") || starts.iter().any(|start| remark.starts_with(start))
-    });
+    let told = phrases::remarks_for_lists(message);
     let all: Vec<String> = told.map(str::to_owned).chain(notes).collect();
     all.join("; ")
 }

@@ -8,7 +8,11 @@ use shoal_scheduler::{
     view::{ClusterView, CopiesView},
 };
 
-use crate::monitor::{failures::node_name, incidents::Told, words::listed};
+use crate::monitor::{
+    failures::node_name,
+    incidents::Told,
+    words::{bound, listed},
+};
 
 /// After so many seconds, going back to replaced data would lose more than it brings.
 const SET_ASIDE_SHOWN_FOR: u64 = 86_400;
@@ -88,5 +92,25 @@ pub(super) fn warnings(
         .filter(|words| !dropped.contains(*words))
         .cloned()
         .chain(merged)
+        .chain(countdowns(view, overview, now))
         .collect()
+}
+
+/// For the apps that are restored by themselves unless their machine returns.
+fn countdowns(view: &ClusterView, overview: &DataOverview, now: u64) -> Vec<String> {
+    let mut homes = BTreeMap::<_, (u64, BTreeSet<&str>)>::new();
+    for data in &overview.copied {
+        let app = (data.services.first()).and_then(|service| view.app_of(*service));
+        if let (Some(at), Some(app), Ok(home)) = (data.restores_at, app, data.home.parse()) {
+            let (first, apps) = homes.entry(home).or_insert((at, BTreeSet::new()));
+            *first = at.min(*first);
+            apps.insert(app);
+        }
+    }
+    let lines = homes.into_iter().map(|(home, (at, apps))| {
+        let (home, left) = (node_name(view, home), bound(at.saturating_sub(now)));
+        let apps = listed(apps);
+        format!("unless {home} returns, other machines begin to take over in {left}: {apps}")
+    });
+    lines.collect()
 }

@@ -8,7 +8,7 @@ use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_scheduler::spec::ServiceSpec;
 use shoal_scheduler::{
-    condition::Subject,
+    condition::{self, Subject},
     task::{ServiceId, Slot, TaskState},
     view::{ClusterView, NodeStatus, NodeView, ServiceView, TaskView},
 };
@@ -75,7 +75,7 @@ pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
         &told,
         now.as_secs(),
     ));
-    json!(Overview {
+    let mut overview = json!(Overview {
         time: now.as_secs(),
         node_id: view.this_node.to_string(),
         nodes: Vec::from_iter(nodes),
@@ -94,7 +94,9 @@ pub(crate) fn of(handle: &AgentHandle, usages: &Usages) -> Value {
             last.time,
             last.text.len()
         ))
-    })
+    });
+    overview["Remedies"] = json!(condition::remedies(&view, &handle.recovery()));
+    overview
 }
 
 fn node(node: &NodeView, usage: Option<&Result<Usage, String>>) -> NodeOverview {

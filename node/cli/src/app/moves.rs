@@ -39,16 +39,14 @@ pub(super) async fn under_way(session: &Session, app: &str) -> Result<Option<Str
 
 /// Shows the progress until no data moves, and then where it is.
 pub(super) async fn watch(session: &mut Session, app: &str) -> Result<(), CliError> {
-    let mut shown = BTreeSet::new();
+    let step = session.out.step("Moving the data");
     let volumes = loop {
         let volumes = volumes_of(session, app).await?;
         let now = states(&volumes, false);
         if now.is_empty() {
             break volumes;
         }
-        now.difference(&shown)
-            .try_for_each(|state| session.out.progress(state))?;
-        shown = now;
+        step.tell(&Vec::from_iter(now).join("; "))?;
         tokio::time::sleep(LOOK_EVERY).await;
     };
     if let Some(why) = states(&volumes, true).pop_first() {

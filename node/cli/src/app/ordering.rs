@@ -151,11 +151,15 @@ impl App {
             older_agent::carry_out(session, request, write).await?;
             return meanwhile(session).await;
         }
+        let step = session
+            .out
+            .step("Waiting until the cluster takes the order");
         let answer = session
             .client
             .patient(PATIENCE)
             .try_post(target(&self.name).concern(write), Some(&json!(request)))
             .await?;
+        drop(step);
         if let (Err(refusal), Some(secret)) = (&answer, request.options.new_files)
             && refusal.status < 503
         {
@@ -258,6 +262,7 @@ impl<'a> Watcher<'a> {
         is_enough: impl Fn(&Operation) -> bool,
     ) -> Result<Option<CliError>, CliError> {
         let mut moved_at = Instant::now();
+        let step = session.out.step("Waiting for the cluster");
         loop {
             let record: AppRecord = session.client.get(target(self.app)).await?;
             let Some(operation) = record.operation.as_ref().filter(|one| one.id == self.id) else {
@@ -276,6 +281,7 @@ impl<'a> Watcher<'a> {
                 .obstacle
                 .as_ref()
                 .map_or_else(|| operation.activity(), |why| format!("Waiting: {why}"));
+            step.set(&state);
             if state != self.state && !matches!(operation.step(), Some(Step::Apply { .. })) {
                 session.out.progress(&harmless(&state))?;
                 self.state = state;

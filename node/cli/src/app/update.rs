@@ -69,11 +69,13 @@ pub(super) async fn run(session: &mut Session, args: &UpdateArgs) -> Result<(), 
         )
         .await;
     }
+    let step = session.out.step("Asking the registries for newer images");
     session
         .client
         .patient(ASKING_MAX)
         .post(Target::new(PATH).maybe("app", name), None)
         .await?;
+    drop(step);
     let mut found = apps(session, name).await?;
     for words in
         std::collections::BTreeSet::from_iter(found.iter().flat_map(|app| &app.update.unanswered))
@@ -260,7 +262,7 @@ async fn follow_from(
     name: &str,
     left_out: &[String],
 ) -> Result<(), CliError> {
-    let mut told = String::new();
+    let step = session.out.step("Waiting for the cluster");
     loop {
         let app = apps(session, Some(name)).await?.swap_remove(0);
         let update = app.update;
@@ -278,10 +280,7 @@ async fn follow_from(
                 why => Err(CliError::failed(harmless(why))),
             };
         }
-        if update.activity != told {
-            told = update.activity;
-            session.out.progress(&harmless(&told))?;
-        }
+        step.tell(&update.activity)?;
         tokio::time::sleep(PACE).await;
     }
 }

@@ -159,9 +159,7 @@ async fn store(
     node: String,
     rate: Option<u64>,
 ) -> Result<(), CliError> {
-    let interval = quantity::duration_text(
-        i64::try_from(Duration::from_secs(schedule.every).as_nanos()).unwrap_or(i64::MAX),
-    );
+    let interval = quantity::short_text(Duration::from_secs(schedule.every));
     let limit = rate
         .map(|rate| {
             format!(

@@ -11,7 +11,7 @@ use shoal_client::{
 };
 use shoal_scheduler::{
     placement,
-    spec::{Extras, Folder, ServiceSpec},
+    spec::{Folder, ServiceSpec},
     task::Slot,
     view::NodeFacts,
 };
@@ -189,7 +189,7 @@ pub(super) fn status(task: &Task) -> String {
     let (message, error) = (task.status.message.as_str(), task.status.err.as_str());
     let has_container = !task.container_id().is_empty();
     harmless(&match task.status.state.as_str() {
-        "starting" | "running" if message.contains(Extras::UNHEALTHY) => {
+        "starting" | "running" if shoal_scheduler::phrases::is_unhealthy(message) => {
             "Up (unhealthy)".to_owned()
         }
         "running" => "Up".to_owned(),

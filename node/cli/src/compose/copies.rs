@@ -290,7 +290,7 @@ impl ProjectCopies {
                 warnings.push(format!("warning: the volumes of service {name} get no copies, because it is global, is a job, or has `data: move`"));
             } else if is_manual && is_changed && cluster.nodes.len() > 1 {
                 let why = if managers.len() < 3 {
-                    "that needs three managers"
+                    "that needs three machines"
                 } else {
                     "a constraint or a folder ties it to one machine"
                 };

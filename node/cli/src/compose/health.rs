@@ -38,6 +38,7 @@ pub(super) async fn until_healthy(
     let filters = services
         .iter()
         .fold(running, |all, id| all.and("service", id));
+    let step = session.out.step("Waiting for the health checks");
     loop {
         let target = Target::new("/tasks").filtered(&filters);
         let tasks: Vec<Task> = session.client.get(target).await?;
@@ -59,7 +60,10 @@ pub(super) async fn until_healthy(
                     "container {name} is not healthy yet, and --wait-timeout has passed"
                 )));
             }
-            (None, Some(_)) => sleep(PACE).await,
+            (None, Some(name)) => {
+                step.set(&format!("Waiting until {name} is healthy"));
+                sleep(PACE).await;
+            }
         }
     }
 }

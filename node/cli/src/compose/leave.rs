@@ -278,7 +278,7 @@ impl Leaving<'_> {
             && up * 2 <= managers.len()
             && self.services.iter().any(|one| one.spec.needs_lease())
         {
-            return Some("most managers can't be reached, and may have gone on with newer data. Start them, or remove them: shoal node rm".to_owned());
+            return Some("most machines can't be reached, and may have gone on with newer data. Start them, or remove them: shoal node rm".to_owned());
         }
         self.volumes(cluster).filter(|one| one.node_id != self.home).find_map(|one| {
             let (name, there, folder) = (engine_name(one), &one.node, self.folder_of(&one.name));

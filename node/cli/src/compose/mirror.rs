@@ -38,6 +38,7 @@ pub(super) async fn until_copied_out(
         volumes: leaving.into_iter().map(|(name, _)| name).collect(),
     };
     session.out.progress("Copying the data out of its mirror")?;
+    let _step = session.out.step("Copying the data out of its mirror");
     for node in cluster
         .nodes
         .iter()

@@ -251,6 +251,7 @@ impl OneOff {
 }
 
 async fn container_of(session: &Session, service: &Deployed) -> Result<String, CliError> {
+    let _step = session.out.step("Waiting until the container is created");
     loop {
         match service.tasks(&session.client).await?.first() {
             Some(task) if has_ended(task) => {

@@ -136,6 +136,9 @@ impl Halt {
         let client = session
             .client
             .patient(Duration::from_secs(self.seconds.into()) + STOP_MARGIN);
+        let _step = session
+            .out
+            .step("Waiting until the containers have stopped");
         for wave in self.waves {
             // If a container has ended or is out of reach, the order does the rest.
             try_join_all(wave.into_iter().map(|target| client.try_post(target, None))).await?;
@@ -241,6 +244,9 @@ pub(super) async fn until_stopped(
             "label",
             &format!("com.docker.swarm.service.id={}", service.id()),
         );
+        let _step = session
+            .out
+            .step(&format!("Waiting until {} has stopped", service.name));
         let (target, began) = (
             Target::new("/shoal/v1/containers").filtered(&filters),
             Instant::now(),
@@ -327,6 +333,9 @@ pub(super) async fn until_scaled_down(session: &Session, project: &str) -> Resul
             stopped::is_stopped(spec)
                 || (spec.mode.replicated.is_some() && task.slot > Some(spec.mode.slots()))
         };
+        let _step = session
+            .out
+            .step(&format!("Waiting until {} has stopped", service.name));
         while began.elapsed() < limit {
             let mut tasks = service.running(&session.client, None).await?;
             tasks.retain(is_surplus);

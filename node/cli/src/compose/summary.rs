@@ -12,7 +12,7 @@ use shoal_api_types::{
 };
 use shoal_client::error::CliError;
 use shoal_compose::ANONYMOUS_LABEL;
-use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::duration_text};
+use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::short_text};
 
 use super::cluster::{Cluster, Deployed, has_ended, status};
 use crate::{
@@ -398,15 +398,13 @@ fn print_outlooks(
             session.out.line(&format!("\nIf {node} dies, these services go on elsewhere within seconds, with all flushed writes: {names}"))?;
             continue;
         }
-        let text =
-            |time: Duration| duration_text(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
         session.out.line(&match outlook {
             None => format!("\nIf {node} dies, these services wait for it: {names}"),
             Some((_, None)) => format!("\nIf {node} dies, these services wait for it, or until you restore a copy (see shoal snapshot ls): {names}"),
-            Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}: {names}", text(after)),
+            Some((_, Some(after))) => format!("\nIf {node} dies, these services start elsewhere after {}: {names}", short_text(after)),
         })?;
         if let Some((every, _)) = outlook {
-            session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", text(every)))?;
+            session.out.line(&format!("A restore loses at most the last {}, plus the time that copying takes. `shoal volume ls` shows when the copies are ready.", short_text(every)))?;
         }
     }
     if has_mirror {

@@ -295,6 +295,9 @@ async fn wait_for_containers(
                 .split(' ')
                 .any(|word| step.places.values().any(|place| place == word))
     };
+    let _step = session
+        .out
+        .step(&format!("Waiting until {owner} has stopped {name}"));
     while Instant::now() < end {
         let listed: Containers = session.client.get(&target).await?;
         if !listed.containers.iter().any(&must_stop)

@@ -75,11 +75,12 @@ pub(super) async fn watch(session: &mut Session) -> Result<(), CliError> {
 }
 
 async fn follow(session: &mut Session) -> Result<(), CliError> {
-    let (mut told, mut misses) = (String::new(), 0);
+    // `None`: the agent has not answered yet.
+    let (step, mut misses) = (session.out.step("Waiting for the agent"), None);
     loop {
         match session.status().await {
-            Err(error) if told.is_empty() || misses >= MISSES_MAX => return Err(error),
-            Err(_) => misses += 1,
+            Err(error) if misses.is_none_or(|count| count >= MISSES_MAX) => return Err(error),
+            Err(_) => misses = misses.map(|count| count + 1),
             Ok(Status { round, .. }) if !round.failure.is_empty() => {
                 return Err(CliError::failed(harmless(&round.failure)));
             }
@@ -89,11 +90,10 @@ async fn follow(session: &mut Session) -> Result<(), CliError> {
                     name => format!("The {} is complete", harmless(name)),
                 });
             }
-            Ok(Status { round, .. }) if round.progress != told => {
-                (told, misses) = (round.progress, 0);
-                session.out.progress(&harmless(&told))?;
+            Ok(Status { round, .. }) => {
+                misses = Some(0);
+                step.tell(&round.progress)?;
             }
-            Ok(_) => misses = 0,
         }
         tokio::time::sleep(PACE).await;
     }

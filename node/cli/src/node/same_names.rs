@@ -18,6 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// if the agent does not answer.
 pub(crate) async fn look(session: &mut Session) -> Result<(), CliError> {
     session.out.flush()?;
+    let _step = session.out.step("Waiting for news of the other machines");
     let started = Instant::now();
     loop {
         let nodes = session.client.get::<Vec<Node>>("/nodes").await;

@@ -43,6 +43,7 @@ pub(super) async fn wait(
     session.out.note(
         "Copying the data into the mirror. Until that is done, no other machine can take over",
     )?;
+    let _step = session.out.step("Copying the data into the mirror");
     let copying = async {
         loop {
             sleep(LOOK_EVERY).await;

@@ -181,8 +181,8 @@ async fn follow(
     order: &str,
     to: &str,
 ) -> Result<(), CliError> {
-    let started = Instant::now();
-    let (mut shown, mut seen_at) = (String::new(), started);
+    let step = session.out.step("Waiting until the move begins");
+    let mut seen_at = Instant::now();
     loop {
         let data: SlotData = session
             .client
@@ -200,23 +200,13 @@ async fn follow(
             _ => None,
         };
         if let Some(end) = end {
-            if session.out.redraws {
-                session.out.raw_note("\r\x1b[K")?;
-            }
             return end.map_err(|reason| {
                 CliError::failed(format!("the data stays where it is: {reason}"))
             });
         }
         if is_own {
             seen_at = Instant::now();
-        }
-        // The other node usually begins at once.
-        if is_own && message != shown && started.elapsed() > LOOK_EVERY * 5 {
-            match session.out.redraws {
-                true => session.out.raw_note(format!("\r\x1b[K{message}"))?,
-                false => session.out.note(&message)?,
-            }
-            shown = message;
+            step.set(&message);
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

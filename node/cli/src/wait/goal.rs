@@ -1,6 +1,6 @@
 //! What a command waits for.
 
-use shoal_scheduler::spec::Extras;
+use shoal_scheduler::phrases;
 
 use super::snapshot::{Slot, Snapshot};
 
@@ -42,7 +42,7 @@ impl Goal {
         for service in &mut snapshot.services {
             // While others wait for a service, its crashes count.
             let is_start_enough =
-                self == Self::Started && !waits.contains(&waits_for(&service.name));
+                self == Self::Started && !phrases::waits_for_service(&waits, &service.name);
             let crashed = &service.crashed;
             let has_started = |slot: &Slot| {
                 slot.has_container
@@ -93,7 +93,8 @@ fn mark_not_started(snapshot: &mut Snapshot) {
 
 /// Gives a reason to the slots that are unhealthy, and to those that wait for a service which can't run.
 fn mark_blocked(snapshot: &mut Snapshot) {
-    let mut causes = vec![(Extras::UNHEALTHY.to_owned(), String::new())];
+    // The services that can't run, each with its reason.
+    let mut causes = Vec::<(String, String)>::new();
     for _ in 0..=snapshot.services.len() {
         let before = causes.len();
         for service in &mut snapshot.services {
@@ -103,15 +104,17 @@ fn mark_blocked(snapshot: &mut Snapshot) {
                 } else {
                     &slot.reason
                 };
+                let awaited = (causes.iter())
+                    .find(|(name, _)| phrases::waits_for_service(said, name))
+                    .map(|(_, why)| &why[..]);
                 if !slot.is_blocked()
-                    && let Some((_, why)) = causes.iter().find(|(words, _)| said.contains(words))
+                    && let Some(why) = phrases::is_unhealthy(said).then_some("").or(awaited)
                 {
                     let said = said.split_once("; ").map_or(&**said, |(_, rest)| rest);
                     (slot.state, slot.reason) = ("failed".to_owned(), format!("{said}{why}"));
                 }
-                let words = waits_for(&service.name);
-                if slot.is_blocked() && causes.iter().all(|(known, _)| *known != words) {
-                    causes.push((words, format!(" ({})", slot.reason)));
+                if slot.is_blocked() && causes.iter().all(|(known, _)| *known != service.name) {
+                    causes.push((service.name.clone(), format!(" ({})", slot.reason)));
                 }
             }
         }
@@ -119,9 +122,4 @@ fn mark_blocked(snapshot: &mut Snapshot) {
             break;
         }
     }
-}
-
-/// What a node says about a task that depends on this service.
-fn waits_for(service: &str) -> String {
-    format!("waits for service {service} ")
 }

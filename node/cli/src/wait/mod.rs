@@ -71,10 +71,14 @@ async fn watch(session: &mut Session, wait: &Wait, goal: Goal) -> Result<(), Cli
     let started = Instant::now();
     let mut running_since: Option<Instant> = None;
     let mut unchanged: Option<(String, Instant)> = None;
+    let step = (!wait.quiet).then(|| session.out.step("Waiting for the cluster"));
     let failure = loop {
         let mut snapshot = snapshot::take(&session.client, &wait.services, &wait.earlier).await?;
         goal.apply(&mut snapshot);
         screen.show(&mut session.out, &snapshot)?;
+        if let Some(step) = &step {
+            step.set(&screen::awaited(&snapshot));
+        }
         let now = Instant::now();
         let has_new_crash = crashes.record(&snapshot, now);
         if let Some(failure) = snapshot.failure(wait.rollback_ordered) {

@@ -85,6 +85,8 @@ impl Screen {
                 "To see how the runs of the job end: shoal service ps {}",
                 one.name
             )),
+            // The lines before have said what runs.
+            all if all.iter().all(|one| one.is_of_compose) => Ok(()),
             [one] => out.note(&format!("service {} converged", one.name)),
             all => out.note(&format!("all {} services converged", all.len())),
         }
@@ -120,6 +122,14 @@ impl Screen {
         self.lines_drawn = rows.len();
         self.last_table = text;
         Ok(())
+    }
+}
+
+/// What the command waits for.
+pub(super) fn awaited(snapshot: &Snapshot) -> String {
+    match snapshot.services.iter().find(|one| !one.is_complete()) {
+        Some(one) => format!("Waiting for {}: {}", one.name, progress(one)),
+        None => "Watching whether it stays up".to_owned(),
     }
 }
 

@@ -7,7 +7,10 @@ use shoal_client::{
     error::CliError,
     query::{Filters, Target},
 };
-use shoal_scheduler::spec::{Extras, ServiceSpec};
+use shoal_scheduler::{
+    phrases::{self, Wait},
+    spec::ServiceSpec,
+};
 
 use super::newest::{Crashed, newest_tasks};
 use crate::{format::words::harmless, wait::EarlierUpdates};
@@ -37,6 +40,7 @@ pub(super) struct ServiceSnapshot {
     is_earlier: bool,
     is_job: bool,
     pub(super) is_scheduled: bool,
+    pub(super) is_of_compose: bool,
     /// Slots whose newest task does not run. For jobs, runs that are not complete. Slots without a task are left out.
     pub(super) waiting: Vec<Slot>,
     pub(super) crashed: Vec<Crashed>,
@@ -83,7 +87,7 @@ pub(super) async fn take(
     let tasks: Vec<Task> = client.get(&target).await?;
     let mut snapshot = Snapshot::of(ids, &services, &tasks, earlier);
     let with_zones = Vec::from_iter(services.iter().filter(|one| {
-        one.spec.is_per_zone() || one.update_status.message.contains("; zones offline")
+        one.spec.is_per_zone() || phrases::has_offline_zones(&one.update_status.message)
     }));
     if !with_zones.is_empty() {
         let (online, offline): (Vec<_>, Vec<_>) = client
@@ -196,7 +200,7 @@ impl Slot {
     /// Whether waiting alone won't make it run.
     pub(super) fn is_blocked(&self) -> bool {
         !self.reason.is_empty()
-            && !self.reason.starts_with(shoal_scheduler::volume::MOVING)
+            && Wait::of(&self.reason) != Wait::Move
             && matches!(self.state.as_str(), "pending" | "rejected" | "failed")
     }
 
@@ -242,9 +246,8 @@ impl ServiceSnapshot {
         let newest = newest_tasks(tasks, mode.replicated.is_some().then_some(wanted));
         let good = if is_job { "complete" } else { "running" };
         // The goal decides whether an unhealthy task counts.
-        let is_good = |task: &Task| {
-            task.status.state == good && !task.status.message.contains(Extras::UNHEALTHY)
-        };
+        let is_good =
+            |task: &Task| task.status.state == good && !phrases::is_unhealthy(&task.status.message);
         let running = match is_job {
             true if is_scheduled => 0,
             true => completed,
@@ -270,6 +273,7 @@ impl ServiceSnapshot {
             is_earlier,
             is_job,
             is_scheduled,
+            is_of_compose: (service.spec.labels).contains_key(ServiceSpec::DIALECT_LABEL),
             name,
         }
     }
@@ -342,7 +346,7 @@ impl ServiceSnapshot {
             .collect();
     }
 
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.running >= self.wanted && !self.is_updating()
     }
 

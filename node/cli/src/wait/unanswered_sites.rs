@@ -16,6 +16,7 @@ const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Waits for a while until the tasks of all websites listen, and names the websites that still don't answer.
 pub(super) async fn print(session: &mut Session, services: &[Service]) -> Result<(), CliError> {
+    let _step = session.out.step("Waiting until the sites answer");
     let give_up = Instant::now() + LISTEN_TIME_MAX;
     for service in services.iter().filter(|service| has_sites(service)) {
         let path = format!("/shoal/v1/sites/{}", service.id);

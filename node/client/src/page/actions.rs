@@ -73,6 +73,12 @@ enum Action {
         node: String,
         availability: String,
     },
+    Move {
+        service: String,
+        slot: u64,
+        node: String,
+    },
+    Rebalance,
     ShowConflict {
         service: String,
     },
@@ -167,6 +173,16 @@ impl Request {
                     vec![Some(format!("--availability={availability}"))],
                     vec![node.clone()],
                 ),
+                Action::Move {
+                    service,
+                    slot,
+                    node,
+                } => (
+                    "volume move",
+                    Vec::new(),
+                    vec![service.clone(), slot.to_string(), node.clone()],
+                ),
+                Action::Rebalance => ("rebalance", Vec::new(), Vec::new()),
                 Action::ShowConflict { service } => {
                     ("conflicts show", Vec::new(), vec![service.clone()])
                 }

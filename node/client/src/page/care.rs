@@ -1,6 +1,7 @@
 //! The actions of the page that have no plan: lists, snapshots, schedules and settings.
 
 use serde::Deserialize;
+use shoal_scheduler::condition::Remedy;
 
 use crate::error::CliError;
 
@@ -50,6 +51,9 @@ pub(super) enum Care {
         id: String,
     },
     TestRecipients,
+    Remedy {
+        remedy: Remedy,
+    },
 }
 
 impl Care {
@@ -75,6 +79,10 @@ impl Care {
             Self::AddRecipient { .. } => ("notify add -", None, None),
             Self::RemoveRecipient { id } => ("notify rm", None, Some(id)),
             Self::TestRecipients => ("notify test", None, None),
+            Self::Remedy { remedy } => {
+                let (command, operand) = remedy.command();
+                return (command, Vec::new(), vec![operand.to_owned()]);
+            }
         };
         (
             command,

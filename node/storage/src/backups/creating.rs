@@ -300,7 +300,7 @@ async fn add_images(
                 .map(|node| (&node.facts.architecture, node)),
         );
         contents.left_out.extend(holders.is_empty().then(|| {
-            format!("image {name}: no manager that is up has it, so a restore needs its registry")
+            format!("image {name}: no machine that is up has it, so a restore needs its registry")
         }));
         for (architecture, node) in holders {
             let stored = match node.id == view.this_node {

@@ -107,7 +107,7 @@ impl App {
                 false => "Give it some with shoal compose up -d --copies 2, or add --backup",
             };
             Halt::Refused(format!(
-                "no other manager that is up has a copy of {name}. {advice}"
+                "no other machine that is up has a copy of {name}. {advice}"
             ))
         })
     }

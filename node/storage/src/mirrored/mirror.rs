@@ -95,7 +95,7 @@ impl Mirror {
             .any(|name| status.header.volumes.contains_key(name));
         let is_idle = status.proposal.is_none() && !status.is_fed;
         let idleness = is_idle.then(|| {
-            CopyFailure::interruption("its machine or most voters are missing".to_owned())
+            CopyFailure::interruption("its machine or most others are missing".to_owned())
         });
         locked(&self.work)
             .trouble

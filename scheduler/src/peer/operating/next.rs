@@ -267,7 +267,7 @@ fn target(known: &Knowledge, operation: &Operation, part: &Part) -> Result<NodeI
         && fails_over
         && known.majority_since(false).is_none()
     {
-        true => Err("most managers can't be reached".to_owned()),
+        true => Err("most machines can't be reached".to_owned()),
         false => Ok(node),
     }
 }

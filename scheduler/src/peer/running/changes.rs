@@ -11,10 +11,10 @@ use crate::{
         members::introducing,
         outbox::publishing,
     },
+    phrases,
     placement::PREFERRED_LABEL,
     reconcile::{Outcome, SlotKey},
-    spec::Extras,
-    task::{FETCHING, TaskId, TaskReport, TaskState},
+    task::{TaskId, TaskReport, TaskState},
     view::NodeFacts,
     volume,
 };
@@ -245,9 +245,9 @@ fn report_progress(report: &mut TaskReport, change: &TaskChange) -> bool {
         return false;
     }
     let before = report.clone();
-    if change.remark.starts_with(FETCHING) {
+    if phrases::is_fetching(&change.remark) {
         report.message = format!("preparing; {}", change.remark);
-    } else if report.message.contains(FETCHING) {
+    } else if phrases::is_fetching(&report.message) {
         message_of(report.state).clone_into(&mut report.message);
     }
     if !change.container.is_empty() {
@@ -266,7 +266,7 @@ fn report_container(report: &mut TaskReport, change: &TaskChange) -> bool {
     }
     let before = report.clone();
     report.error.clone_from(&change.error);
-    if report.is_unhealthy() != change.remark.contains(Extras::UNHEALTHY) {
+    if report.is_unhealthy() != phrases::is_unhealthy(&change.remark) {
         report.message = message_with(report.state, &change.remark);
     }
     if report.state == TaskState::Running {

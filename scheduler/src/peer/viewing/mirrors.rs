@@ -40,7 +40,7 @@ pub(super) fn state_of(known: &Knowledge, group: &Group) -> Option<MirrorState> 
     {
         Some((node, why)) => format!("{} takes no replica: {why}", desired.name_for_people(&node)),
         None if managers(known).filter(|node| is_up(node)).count() <= replicas.len() + 1 => {
-            "no further manager is up".to_owned()
+            "no further machine is up".to_owned()
         }
         None => "a replica is catching up".to_owned(),
     };
@@ -55,7 +55,7 @@ pub(super) fn state_of(known: &Knowledge, group: &Group) -> Option<MirrorState> 
         _ => None,
     };
     let own = (!report.trouble.is_empty()).then(|| {
-        match report.trouble.starts_with(&format!("{home} ")) {
+        match crate::phrases::begins_with_name(&report.trouble, &home) {
             true => report.trouble.clone(),
             false => format!("on {home}, {}", report.trouble),
         }

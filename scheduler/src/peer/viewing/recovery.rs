@@ -8,6 +8,7 @@ use crate::{
             copies,
         },
     },
+    phrases,
     reconcile::SlotKey,
     recovery::{CopiedData, DataOverview, Drill, Home, Obstacle, Silence, Standby, Step},
     registry::kind,
@@ -27,8 +28,6 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             ..
         } = Assessment::with(known, &copied, &plan);
         let (slot, group, _) = copied;
-        let is_shutting_down = matches!(situation.home, Home::Silent { .. })
-            && known.nodes.presence.is_alive(&group.from);
         CopiedData {
             name: copies::name_of(desired, &slot, &group),
             services: group.slots.iter().map(|slot| slot.0).collect(),
@@ -51,17 +50,15 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
             volumes: group.volumes.into_keys().collect(),
             step: situation.step(),
             words: situation.words(),
-            restorable: situation
-                .copy
-                .as_ref()
-                .filter(|copy| !situation.has_all_writes() && (copy.is_last || !is_shutting_down))
-                .map(|copy| copy.id.clone()),
+            restorable: situation.restorable().map(|copy| copy.id.clone()),
+            restores_at: (situation.restores_in())
+                .map(|left| known.clock.now.wall.saturating_add(left).as_secs()),
             standby: standbys
                 .first()
                 .filter(|_| !matches!(situation.standby, Standby::Failed(_)))
                 .map(ToString::to_string),
             may_still_run: situation.may_still_run(),
-            lacks_voters: !situation.has_majority && situation.restore_after.is_some(),
+            lacks_voters: situation.lacks_voters(),
             slowed_to: Some(report.slowed_to).filter(|time| !time.is_zero()),
         }
     });
@@ -157,7 +154,7 @@ fn explain_failed_homes(known: &Knowledge, pending: &mut Vec<PendingSlot>) {
                 .filter(|one| group.slots.contains(&(one.service, one.slot)));
             for one in own.filter(|_| situation.copy.is_some()) {
                 one.reason
-                    .truncate(one.reason.find(". To start without").unwrap_or(usize::MAX));
+                    .truncate(phrases::without_release(&one.reason).len());
             }
             continue;
         }

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     peer::knowledge::desired::service::Service,
+    phrases,
     spec::zone,
     update::zones::ZoneSeen,
     view::{ClusterView, JobView, ServiceInZone, ZoneView, harmless},
@@ -87,14 +88,7 @@ pub(in crate::peer) fn all(known: &Knowledge, others: &OtherZones) -> Vec<ZoneVi
                         .iter()
                         .find(|one| one.service == service.record.id)
                         // Placement knows no copies, so its advice may lose data.
-                        .map(|one| {
-                            harmless(
-                                one.reason
-                                    .split(". To start without")
-                                    .next()
-                                    .unwrap_or_default(),
-                            )
-                        })
+                        .map(|one| harmless(phrases::without_release(&one.reason)))
                         .unwrap_or_default(),
                 })
             });
@@ -182,14 +176,14 @@ pub(super) fn fill_in(known: &Knowledge, view: &mut ClusterView) {
         else {
             continue;
         };
-        for (is_reachable, word) in [(true, "behind"), (false, "offline")] {
+        for (is_reachable, word) in [(true, "; zones behind"), (false, phrases::ZONES_OFFLINE)] {
             let behind = all
                 .iter()
                 .filter(|(_, seen)| seen.is_behind() && seen.is_reachable == is_reachable)
                 .map(|(zone, _)| *zone);
             update
                 .message
-                .extend(listed(behind).map(|zones| format!("; zones {word}: {zones}")));
+                .extend(listed(behind).map(|zones| format!("{word}: {zones}")));
         }
     }
 }

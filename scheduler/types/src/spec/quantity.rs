@@ -56,6 +56,15 @@ pub fn duration_text(nanoseconds: i64) -> String {
     format!("{sign}{shown}")
 }
 
+/// Prints a time for people, as they could type it: `24h`, `1m30s`.
+#[doc(hidden)]
+#[must_use]
+pub fn short_text(time: std::time::Duration) -> String {
+    let text = duration_text(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+    let text = text.replace("m0s", "m");
+    text.replace("h0m", "h")
+}
+
 /// Reads a size such as `64m`, `1.5gb`, `512KiB` or `1024`, in bytes. All units are powers of 1024.
 #[must_use]
 pub fn size(text: &str) -> Option<i64> {

@@ -80,7 +80,7 @@ fn no_task_stops_for_a_healthy_standby_that_could_not_get_the_lease() {
     (0..2).for_each(|machine| set_full(&mut world, machine, true));
     pass(&mut world, SECOND * 120);
     assert_eq!(world.running_tasks(DB), task);
-    assert_warns(&mut world, 2, "too few voters can write to their disks");
+    assert_warns(&mut world, 2, "too few machines can write to their disks");
 }
 
 #[test]

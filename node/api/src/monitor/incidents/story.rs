@@ -7,7 +7,7 @@ use std::{
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
-    condition::{Alarms, Subject},
+    condition::{self, Alarms, Remedy, Subject},
     recovery::{Obstacle, Step},
     task::ServiceId,
     view::CopiesView,
@@ -285,15 +285,18 @@ impl Story {
     /// Apps without data that simply start elsewhere are left out.
     pub(super) fn sentences(&self, facts: &Facts<'_>) -> Vec<String> {
         let mut all = self.losses();
+        let remedies = condition::remedies(facts.view, facts.overview);
+        let recover = Remedy::Recover {
+            app: "APP".to_owned(),
+            force: (remedies.iter()).any(|one| matches!(one, Remedy::Recover { force: true, .. })),
+        };
+        let needs_user = format!("Down until it returns, or you type {recover}");
         for (stage, words) in [
             (Stage::Starts, "Not running yet"),
             (Stage::AwaitsRestore, "To be restored on other machines"),
             (Stage::AwaitsReboot, "Down until it has rebooted"),
             (Stage::LacksRoom, "Down, because no other machine has room"),
-            (
-                Stage::NeedsUser,
-                "Down until it returns, or you type shoal recover APP",
-            ),
+            (Stage::NeedsUser, &needs_user),
             (Stage::Waits, "Down until it returns (see shoal ps)"),
         ] {
             let apps = self.apps.iter().filter(|(app, own)| {

@@ -63,7 +63,7 @@ impl Loss {
                 span(age)
             ),
             Self::ManualRestore => "down until you restore a copy with shoal recover".to_owned(),
-            Self::Majority => "down, because too few voters would be left".to_owned(),
+            Self::Majority => "down, because too few machines would be left".to_owned(),
             Self::OnlyMachine => "down, because no other machine may take over".to_owned(),
             Self::NoRoom => "down, because no other machine has room".to_owned(),
             Self::FailedDrill => "may stay down, because its last drill has failed".to_owned(),

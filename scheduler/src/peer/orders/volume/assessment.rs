@@ -114,6 +114,8 @@ impl Assessment {
                 .map_or("", |spec| spec.stack().unwrap_or(&spec.name))
                 .to_owned(),
             home_name: desired.name_for_people(&group.from),
+            is_shutting_down: matches!(home, Home::Silent { .. })
+                && known.nodes.presence.is_alive(&group.from),
             home,
             replicas,
             restore_after: settings.restore_after.filter(|_| {
@@ -222,8 +224,7 @@ impl Assessment {
             });
         self.situation.standby = match nodes.first().map(|best| (failure(best), was_sick(best))) {
             None => Standby::Missing(
-                obstacle
-                    .unwrap_or_else(|| "no other manager that is up may run the task".to_owned()),
+                obstacle.unwrap_or_else(|| "no other machine that is up may run it".to_owned()),
             ),
             Some(_) if lacks_votes => {
                 let mut all = voters.into_iter().flat_map(|voters| voters.nodes());
@@ -231,7 +232,7 @@ impl Assessment {
                 let advice = dead
                     .map(|node| format!(", until you start {}", desired.name_for_people(&node)));
                 Standby::Failed(format!(
-                    "too few voters can write to their disks{}",
+                    "too few machines can write to their disks{}",
                     advice.unwrap_or_default()
                 ))
             }

@@ -266,7 +266,7 @@ impl Orphan {
         copy: &Available,
     ) -> Result<(), CopyFailure> {
         let lost =
-            || CopyFailure::interruption("it has lost the connection to most voters".to_owned());
+            || CopyFailure::interruption("it has lost the connection to most machines".to_owned());
         let number = self.lease_number(known).ok_or_else(lost)?;
         let former = self.group.generation(&known.desired);
         let restored_at = copies::millis(known.clock.now.wall);
