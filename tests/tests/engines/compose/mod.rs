@@ -22,6 +22,7 @@ mod newest;
 mod operations;
 mod passwords;
 mod recovery;
+mod remedies;
 mod standbys;
 mod upgrade;
 
