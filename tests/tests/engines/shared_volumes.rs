@@ -265,7 +265,7 @@ fn an_external_shared_volume_gets_the_files_of_the_image_and_outlives_its_sshfs(
         .remove(0);
     let script = "grep ' /etc fuse.sshfs' /proc/mounts >/dev/null && cat /etc/group";
     assert_eq!(inside(lab, &task, script).trim(), "root:x:0:");
-    let kill = "for one in $(pgrep -x sshfs); do [ $(readlink /proc/$one/ns/mnt) != $(readlink /proc/self/ns/mnt) ] || kill -9 $one; done";
+    let kill = "for one in $(pgrep -x sshfs); do [ x$(readlink /proc/$one/ns/mnt) != x$(readlink /proc/self/ns/mnt) ] || kill -9 $one; done";
     lab.run(&["run", &task.0.to_string(), "sh", "-c", kill])
         .ok();
     let next = within(SOON, "a new task", || {
