@@ -2,7 +2,10 @@
 //!
 //! Commands never write to the process's streams themselves, so that tests can read their output.
 
-use std::io::{self, IsTerminal, Write};
+use std::{
+    io::{self, IsTerminal, Write},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 use shoal_client::error::CliError;
 
@@ -10,7 +13,7 @@ use crate::steps::{Notes, Step};
 
 /// The two output streams of a command.
 pub(crate) struct Output {
-    data: Box<dyn Write + Send>,
+    data: Mutex<Box<dyn Write + Send>>,
     notes: Notes,
     /// Whether notes go to a terminal, where lines can be redrawn.
     pub(crate) redraws: bool,
@@ -26,7 +29,7 @@ impl Output {
     /// The streams of this process.
     pub(crate) fn process() -> Self {
         Self {
-            data: Box::new(io::BufWriter::new(io::stdout())),
+            data: Mutex::new(Box::new(io::BufWriter::new(io::stdout()))),
             notes: Notes::to(Box::new(io::stderr())),
             is_aside: false,
             is_quiet: false,
@@ -41,13 +44,17 @@ impl Output {
     #[cfg(test)]
     pub(crate) fn to(data: Box<dyn Write + Send>, notes: Box<dyn Write + Send>) -> Self {
         Self {
-            data,
+            data: Mutex::new(data),
             notes: Notes::to(notes),
             is_aside: false,
             is_quiet: false,
             redraws: false,
             has_colours: false,
         }
+    }
+
+    fn data_stream(&self) -> MutexGuard<'_, Box<dyn Write + Send>> {
+        self.data.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes data, without a newline.
@@ -57,7 +64,7 @@ impl Output {
             (true, false) => self.raw_note(text),
             (false, _) => {
                 self.notes.write(&[])?;
-                Ok(self.data.write_all(text.as_ref())?)
+                Ok(self.data_stream().write_all(text.as_ref())?)
             }
         }
     }
@@ -73,6 +80,8 @@ impl Output {
 
     /// Begins a wait. Its words are shown only if it takes long.
     pub(crate) fn step(&self, text: &str) -> Step {
+        // The next output reports a broken stream.
+        let _ = self.data_stream().flush();
         (self.notes).step(text, (!self.is_quiet).then_some(self.redraws))
     }
 
@@ -84,7 +93,7 @@ impl Output {
 
     /// Flushes the data stream. Each note begins with this, so that data and notes appear in order.
     pub(crate) fn flush(&mut self) -> Result<(), CliError> {
-        Ok(self.data.flush()?)
+        Ok(self.data_stream().flush()?)
     }
 
     /// Writes an error, a warning or progress, without a newline.

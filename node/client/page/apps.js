@@ -40,12 +40,11 @@ function PlainApps() {
   </section>`;
 }
 
-function Front({ status, act }) {
+function Front({ status }) {
   return html`
     ${status.Round.Progress && !status.Round.Failure && html`<p class="banner">${status.Round.Progress}</p>`}
     ${status.Apps.length === 0 && html`<p>The cluster has no apps yet. Choose <a href="#new">New app</a>, and paste a Compose file.</p>`}
     <div class="cards">${byName(status.Apps).map((app) => html`<${Card} key=${app.Name} app=${app} isAlone=${status.Machines.length === 1} />`)}</div>
-    ${status.Advice.map((text) => html`<p class="banner">${text} <button onClick=${() => act({ kind: "Rebalance" })}>Spread the apps</button></p>`)}
     <${PlainApps} />
     <section class="stack" aria-label="If a machine dies">
       <div class="heading"><h2>If a machine dies</h2></div>
@@ -65,7 +64,7 @@ export function Apps({ route: [name, part], ...shared }) {
     json("api/shoal/v1/status").then((status) => setAnswer({ status }), (error) => setAnswer((old) => ({ ...old, error })));
   }, [shared.overview.Time]);
   if (!status) return html`<p>${error?.message}</p>`;
-  if (!name) return html`<${Front} status=${status} act=${shared.act} />`;
+  if (!name) return html`<${Front} status=${status} />`;
   const app = status.Apps.find((one) => one.Name === name);
   return html`<div class="sides">
     <nav class="list card" aria-label="All apps">

@@ -82,5 +82,6 @@ export function Machines(shared) {
         <h3>Without a machine</h3>
         <${Tasks} tasks=${homeless} open=${shared.open} label="Tasks without a machine" />
       </section>`}
-    </div>`;
+    </div>
+    ${ready > 1 && html`<p class="buttons stack"><button onClick=${() => shared.act({ kind: "Rebalance" })}>Spread the apps evenly</button></p>`}`;
 }

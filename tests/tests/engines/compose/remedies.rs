@@ -41,6 +41,10 @@ fn the_page_moves_an_app_and_recovers_it() {
     browser.sees(".log", "notes_db | db has 1 rows");
     browser.sees(".log", "notes_web | web is up");
 
+    browser.click("Machines");
+    browser.click("Spread the apps evenly");
+    browser.sees("dialog", "No move would spread the apps better");
+    browser.click("Close");
     browser.click("Data");
     browser.sees("main", "2 of 2 copies");
     assert_eq!(app.sh("shoal snapshot ls | grep -c notes_db"), "1");
