@@ -137,11 +137,7 @@ impl Witness<'_> {
                 || job.failed > 0
                 || matches!(cause, Cause::Waits { .. } | Cause::Stuck { .. });
         }
-        // Shortages are known only of the services that stay up.
-        let can_be_short = service.spec.container().command == ["serve"];
-        if matches!(cause, Cause::Stuck { .. })
-            || (matches!(cause, Cause::Waits { .. }) && !can_be_short && self.is_stuck(id))
-        {
+        if matches!(cause, Cause::Stuck { .. }) {
             return self.is_stuck(id);
         }
         let running = self.world.running();
