@@ -89,7 +89,7 @@ impl Situation {
                 "most machines are missing, so nobody knows which replica has all writes. Start them. If they are lost, go on with the replica that is left: {recover}"
             ),
             Step::Alone => format!(
-                "it is frozen while most machines are missing, so that it never runs twice. Start them. If they are off, go on alone without any loss: {recover}"
+                "it can't run while most machines are missing, and is frozen if it was running. Start them. If they are off, go on alone without any loss: {recover}"
             ),
             Step::AwaitHealth if self.is_readable() => {
                 "if that lasts, the data moves to another machine without any loss".to_owned()
