@@ -11,7 +11,10 @@ use shoal_scheduler::{
 };
 
 use super::{Checker, demand::shortages};
-use crate::{Machine, World, runtime::CRASHES};
+use crate::{
+    Machine, World,
+    runtime::{CRASHES, MISSING},
+};
 
 /// A task that has crashed may need this long to count as recovered. Conditions depend on the time only as an argument, so the rule need not wait.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(660);
@@ -139,6 +142,13 @@ impl Witness<'_> {
         }
         if matches!(cause, Cause::Stuck { .. }) {
             return self.is_stuck(id);
+        }
+        // A program that no machine has is in no shortage, but its slot can wait for a node.
+        if service.spec.container().command == [MISSING]
+            && matches!(cause, Cause::Waits { .. } | Cause::Unproven)
+            && self.is_stuck(id)
+        {
+            return true;
         }
         let running = self.world.running();
         let is_cut_off = running.iter().any(|other| !self.reaches(*other));
