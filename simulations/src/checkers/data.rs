@@ -50,6 +50,8 @@ struct Version {
     is_announced: bool,
     /// The node that has restored an older copy in its place.
     restorer: Option<NodeId>,
+    /// The machine from which it has moved here, if nothing was written since. The others may still take that one for the home.
+    giver: Option<usize>,
 }
 
 impl Version {
@@ -237,6 +239,7 @@ impl Data {
                     is_announced: true,
                     began_at: last.began_at,
                     restorer: None,
+                    giver: Some(machine),
                 };
             }
         }
@@ -269,7 +272,9 @@ impl Data {
             return Some(Exemption::HomeGone);
         }
         let wait = task.spec.copies()?.restore_after?;
-        let away = (self.absences).time_away(last.machine, at.saturating_sub(wait + FOUND_WITHIN));
+        let away_of = |one| (self.absences).time_away(one, at.saturating_sub(wait + FOUND_WITHIN));
+        let giver = last.giver.filter(|one| self.absences.is_missed(*one, at));
+        let away = away_of(last.machine).max(giver.map_or(Duration::ZERO, away_of));
         let is_lossless = (world.audit.drill.as_ref()).is_some_and(|drill| drill.is_lossless);
         (!is_second
             && !is_lossless
@@ -352,6 +357,7 @@ impl Data {
             }),
             is_announced: own_last.map_or_else(is_announced, |last| last.is_announced),
             restorer: None,
+            giver: None,
         };
         Some(self.latest.insert(key.clone(), version))
     }
