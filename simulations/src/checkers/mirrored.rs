@@ -19,6 +19,22 @@ pub(super) struct Mirrored {
     flushed: BTreeMap<String, (Record, Vec<TaskId>)>,
     /// The volumes that have had no such write since a disk was set back. Its voter may have forgotten the record.
     set_back: BTreeSet<String>,
+    /// The images of demoted primaries, each with whether no other replica was current when the primary heard of its demotion.
+    was_alone: BTreeMap<(usize, String), bool>,
+}
+
+impl Mirrored {
+    fn note_demotion(&mut self, world: &World, index: usize) {
+        let machine = &world.machines[index];
+        if world.accepts_orders(index) {
+            self.was_alone.retain(|(at, _), _| *at != index);
+        } else if machine.has_agent() {
+            for (image, replica) in &machine.disk.replicas {
+                let is_alone = replica.header.current.iter().eq([&machine.id()]);
+                (self.was_alone.entry((index, image.clone()))).or_insert(is_alone);
+            }
+        }
+    }
 }
 
 impl Checker for Mirrored {
@@ -34,6 +50,7 @@ impl Checker for Mirrored {
 
     fn after_event(&mut self, world: &World, index: usize) -> Result<(), String> {
         let machine = &world.machines[index];
+        self.note_demotion(world, index);
         for (image, volume) in machine
             .helpers
             .iter()
@@ -96,7 +113,11 @@ impl Checker for Mirrored {
                 let count = all
                     .filter(|other| other.files == machine.disk.replicas[image].files)
                     .count();
-                if count < managers.min(REPLICAS) {
+                // Managers take no data from a worker.
+                let is_stranded = self.was_alone.get(&(index, image.clone())) == Some(&true);
+                if count < managers.min(REPLICAS)
+                    && !world.audit.exempts(Exemption::DataOfWorker, is_stranded)
+                {
                     return Err(format!(
                         "only {count} machines have the writes of n{} to {image}",
                         index + 1
