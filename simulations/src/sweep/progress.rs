@@ -15,6 +15,8 @@ const BAR: &str = "{elapsed_precise} [{bar:30}] {pos}/{len} runs, {per_sec}, {et
 pub trait Progress: Sync {
     /// The sweep begins with this number of runs, of which `there` were already stored.
     fn begin(&self, _all: u64, _there: u64) {}
+    /// So many of the stored runs have failed.
+    fn failed_before(&self, _count: u64) {}
     /// A run was stored.
     fn kept(&self, _has_failed: bool) {}
     /// Called several times in a second.
@@ -100,6 +102,13 @@ impl Progress for OnStderr {
             self.bar.set_position(there);
             self.bar.reset_eta();
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
+        }
+    }
+
+    fn failed_before(&self, count: u64) {
+        self.failed.store(count, Ordering::Relaxed);
+        if count > 0 {
+            self.bar.set_message(format!("; {count} failed"));
         }
     }
 

@@ -67,6 +67,8 @@ pub fn sweep(
     let points = manifest.points.clone();
     let jobs = missing(&points, &options.seeds, &kept);
     progress.begin(manifest.totals.planned, kept.runs().len() as u64);
+    let failed = kept.runs().iter().filter(|run| run.failure.is_some());
+    progress.failed_before(failed.count() as u64);
     let worked = work(experiment, options, &jobs, &mut journal, (stop, progress));
     progress.end();
     let worked = worked.and_then(|()| journal.sync());

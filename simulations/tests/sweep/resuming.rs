@@ -1,10 +1,14 @@
 //! Stored runs are not made again, and the tables do not depend on the order of the runs.
 
-use std::{fs, sync::atomic::Ordering};
+use std::{
+    collections::BTreeSet,
+    fs,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 use shoal_sim::{
     results::State,
-    sweep::{Options, Silent, Stop, sweep},
+    sweep::{Options, Progress, Silent, Stop, sweep},
 };
 
 use crate::made_up::{MadeUp, into, kept, try_into};
@@ -153,4 +157,33 @@ fn a_sweep_without_runs_is_not_an_error() {
     assert_eq!(runs.lines().count(), 1);
     let written = shoal_sim::report::write(folder.path()).unwrap();
     assert!(written.summary.contains("no runs"));
+}
+
+#[test]
+fn the_progress_of_a_resumed_sweep_counts_the_stored_failures() {
+    struct Failed(AtomicU64);
+    impl Progress for Failed {
+        fn failed_before(&self, count: u64) {
+            self.0.store(count, Ordering::Relaxed);
+        }
+    }
+    let (folder, failed) = (tempfile::tempdir().unwrap(), Failed(AtomicU64::new(0)));
+    let odd = MadeUp {
+        oddities: true,
+        ..MadeUp::default()
+    };
+    let first = into(folder.path(), &odd, 5, 1);
+    let options = Options::new(
+        folder.path(),
+        Vec::from_iter(
+            first
+                .kept
+                .runs()
+                .iter()
+                .map(|run| run.seed)
+                .collect::<BTreeSet<_>>(),
+        ),
+    );
+    sweep(&odd, &options, &Stop::default(), &failed).unwrap();
+    assert_eq!(failed.0.into_inner(), 4);
 }
