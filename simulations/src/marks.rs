@@ -99,6 +99,7 @@ const SITUATIONS: &[&str] = &[
     "relay-refuses-an-order",
     "purge-ends-a-conflict",
     "decided-turn-meets-an-obstacle",
+    "restorer-is-awaited",
 ];
 
 /// The marks that a run has reached.

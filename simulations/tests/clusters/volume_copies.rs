@@ -419,3 +419,22 @@ fn a_service_that_joins_an_unchanged_volume_has_its_copies() {
         assert!(all.iter().all(|one| one.kept.len() == 2), "{all:?}");
     }
 }
+
+#[test]
+fn a_restorer_that_is_cut_off_before_it_can_tell_gets_the_wait_of_a_home() {
+    let mut world = with(&[DB], &[], 5, 1);
+    world.cut_power(0);
+    let restorer = |world: &World| (1..5).find(|at| !writes(world, *at).is_empty());
+    assert!(until(&mut world, SECOND * 60, |world| restorer(world).is_some()));
+    let heir = restorer(&world).unwrap();
+    let others = Vec::from_iter((1..5).filter(|at| *at != heir));
+    world.links.partition(&[heir], &others);
+    pass(&mut world, SECOND * 2);
+    assert_eq!(places(&world), [heir]);
+    let acknowledged = writes(&world, heir);
+    pass(&mut world, RESTORE_AFTER - SECOND * 4);
+    world.links.mend();
+    pass(&mut world, SECOND * 90);
+    assert_eq!(places(&world), [heir]);
+    assert!(writes(&world, heir).starts_with(&acknowledged));
+}

@@ -28,7 +28,7 @@ use crate::{
 const PING_EVERY: Duration = Duration::from_secs(14);
 /// The pause if a ping gets no answer, or the two states differ.
 const PING_AGAIN: Duration = Duration::from_secs(3);
-const SILENCE_MAX: Duration = Duration::from_secs(40);
+pub(in crate::peer) const SILENCE_MAX: Duration = Duration::from_secs(40);
 /// How long a node has to answer its hub if a neighbour has declared it dead.
 const DOUBT_MAX: Duration = Duration::from_secs(5);
 /// When candidates are pinged, in milliseconds after their dial. Pings are lost until the handshake is complete.

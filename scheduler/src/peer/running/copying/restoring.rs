@@ -5,11 +5,15 @@ use std::{
     time::Duration,
 };
 
+use shoal_membership::NodeId;
+
 use super::{Jobs, record_set_aside, record_trouble};
 use crate::{
+    marks::mark,
     payload::Restore,
     peer::{
         Knowledge, Outbox, Ticket,
+        members::uplinks::SILENCE_MAX,
         orders::volume::{
             assessment::{Assessment, Available, LazyPlan, leases_of},
             copies,
@@ -57,6 +61,8 @@ struct Orphan {
     job: Option<(Ticket, Available)>,
     /// Snapshots whose restore has failed. The others are tried first.
     failed: BTreeSet<String>,
+    /// The nodes whose turn has been before that of this one.
+    ahead: BTreeSet<NodeId>,
 }
 
 impl Restoring {
@@ -118,6 +124,7 @@ impl Orphan {
             leases: BTreeSet::new(),
             job: None,
             failed: BTreeSet::new(),
+            ahead: BTreeSet::new(),
         }
     }
 
@@ -208,9 +215,7 @@ impl Orphan {
         assessment: &Assessment,
     ) {
         let (now, me) = (known.clock.now.monotonic, known.me());
-        let turn = (0..)
-            .zip(&assessment.standbys)
-            .find(|(_, node)| **node == me);
+        let turn = assessment.standbys.iter().position(|node| *node == me);
         let copy = usable(assessment).min_by_key(|copy| {
             (
                 self.failed.contains(&copy.record.snapshot),
@@ -219,13 +224,18 @@ impl Orphan {
             )
         });
 
-        let (Some(since), Some((turn, _)), Some(copy)) = (self.due_since, turn, copy) else {
+        let (Some(since), Some(turn), Some(copy)) = (self.due_since, turn, copy) else {
             return;
         };
-        if !jobs.is_due(
-            self.not_before.max(since + assessment.delay + TURN * turn),
-            now,
-        ) {
+        let earlier = &assessment.standbys[..turn];
+        self.ahead.extend(earlier);
+        // The loss of a node in another zone shows only after a long silence.
+        let turn_of = |node| TURN + SILENCE_MAX * u32::from(known.desired.is_distant(node));
+        let turns: Duration = earlier.iter().map(turn_of).sum();
+        let own_turn = self.not_before.max(since + assessment.delay + turns);
+        let awaited = self.awaits_restorer_until(known, assessment);
+        mark!("restorer-is-awaited", (own_turn..awaited).contains(&now));
+        if !jobs.is_due(own_turn.max(awaited), now) {
             return;
         }
         self.leases = leases_of(known, &self.group).unwrap_or_default();
@@ -245,6 +255,15 @@ impl Orphan {
             .retain(|one| copy.record.volumes.contains(&one.volume.name));
         tracing::warn!(slot = %job.slot, home = %known.desired.name_for_people(&self.group.from), "the node with the data of a slot has failed: restoring the newest copy on this node");
         self.job = Some((jobs.start(out, job), copy.clone()));
+    }
+
+    /// A node that has vanished during its turn may have restored the data, and run the tasks. So it gets the wait of a home.
+    fn awaits_restorer_until(&self, known: &Knowledge, assessment: &Assessment) -> Duration {
+        let presence = &known.nodes.presence;
+        let gone = self.ahead.iter().filter(|node| !presence.is_alive(node));
+        let lost_at = gone.filter_map(|node| presence.changed_at(node)).max();
+        let wait = assessment.situation.restore_after.unwrap_or_default();
+        lost_at.map_or(Duration::ZERO, |at| at.saturating_add(wait))
     }
 
     /// The highest number of the leases. `None`: this node lacks one of them.
