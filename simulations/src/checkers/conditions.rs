@@ -143,15 +143,9 @@ impl Witness<'_> {
         if matches!(cause, Cause::Stuck { .. }) {
             return self.is_stuck(id);
         }
-        // A program that no machine has is in no shortage, but its slot can wait for a node.
-        if service.spec.container().command == [MISSING]
-            && matches!(cause, Cause::Waits { .. } | Cause::Unproven)
-            && self.is_stuck(id)
-        {
-            return true;
-        }
         let running = self.world.running();
         let is_cut_off = running.iter().any(|other| !self.reaches(*other));
-        self.short.contains(&id) || service.spec.container().command == [CRASHES] || is_cut_off
+        let command = &service.spec.container().command;
+        self.short.contains(&id) || *command == [CRASHES] || *command == [MISSING] || is_cut_off
     }
 }
