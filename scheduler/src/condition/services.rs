@@ -6,9 +6,9 @@ use shoal_membership::bugs::{self, PlantedBug};
 
 use super::{Cause, Condition, Crash, Subject};
 use crate::{
-    phrases::Wait,
+    phrases::{self, Wait},
     recovery::{DataOverview, Step},
-    spec::Extras,
+    spec::{Extras, ServiceSpec},
     task::{ServiceId, Slot, TaskState},
     view::{
         ClusterView, NodeStatus, ServiceView, TaskView, Trouble, ZoneView,
@@ -39,7 +39,7 @@ pub(super) fn all(
         {
             let runs = runs(view, overview, service, *slot);
             let slot = failures::slot_name(view, service, *slot);
-            let reason = for_owners(overview, *id, reason);
+            let reason = for_owners(overview, service, reason);
             let cause = match runs {
                 true => Cause::Stuck { slot, reason },
                 false => Cause::Waits { slot, reason },
@@ -63,11 +63,16 @@ pub(super) fn all(
 }
 
 /// The rule for data knows better than a task why it gets no lease, and what to do.
-fn for_owners(overview: &DataOverview, service: ServiceId, reason: &str) -> String {
+fn for_owners(overview: &DataOverview, service: &ServiceView, reason: &str) -> String {
     let mut all = overview.copied.iter();
-    let data = all.find(|one| one.step != Step::Stay && one.services.contains(&service));
-    let data = data.filter(|_| Wait::of(reason) == Wait::Lease);
-    let words = data.map_or(reason, |data| &data.words);
+    let data = all.find(|one| one.step != Step::Stay && one.services.contains(&service.id));
+    let words = match data.filter(|_| Wait::of(reason) == Wait::Lease) {
+        Some(data) => &data.words,
+        None if service.spec.labels.contains_key(ServiceSpec::DIALECT_LABEL) => {
+            phrases::for_owners(reason)
+        }
+        None => reason,
+    };
     words.chars().take(REASON_MAX).collect()
 }
 

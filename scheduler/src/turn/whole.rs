@@ -73,7 +73,7 @@ fn of_data(view: &ClusterView, data: &DataOverview, nodes: &[&NodeView]) -> Opti
         let kept = own.map(|one| one.kept.len()).max().unwrap_or(0);
         let what = match &copied.mirror {
             _ if copied.step != Step::Stay => "is not at home",
-            _ if copied.lacks_voters => "lacks voters",
+            _ if copied.lacks_voters => "lacks most of its machines",
             Some(mirror) if mirror.disks < crate::mirror::REPLICAS.min(nodes.len()) => {
                 "is on too few disks"
             }

@@ -45,6 +45,7 @@ impl Wait {
         let others = [
             "waits for service ",
             "waits because ",
+            "waits for its data",
             "waits until a task of ",
         ];
         if begins_with(&[MOVING]) {
@@ -57,6 +58,20 @@ impl Wait {
         } else {
             Self::Other
         }
+    }
+}
+
+/// The reason why a task waits, for the owner of an app, who knows of no leases.
+#[must_use]
+pub fn for_owners(reason: &str) -> &str {
+    match without_state(reason) {
+        words if !words.starts_with("waits ") || Wait::of(words) != Wait::Lease => reason,
+        // Only this command helps.
+        words if words.starts_with("waits until the cluster has voters") => reason,
+        words if words.contains(" voters, which don't answer") => {
+            "waits because most machines are missing: see shoal status"
+        }
+        _ => "waits until most machines agree that it runs nowhere else",
     }
 }
 
@@ -138,7 +153,25 @@ pub fn has_offline_zones(message: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Wait;
+    use super::{Wait, for_owners};
+
+    #[test]
+    fn an_owner_reads_of_no_lease_but_keeps_all_other_reasons() {
+        for reason in [
+            "preparing; waits for the service's lease",
+            "waits until m2 gives back the lease, or can't renew it",
+            "waits for 2 of 3 voters, which don't answer: m2, m3",
+            "waits for the mirror of db: most voters must agree that this machine has all writes",
+        ] {
+            assert_eq!(Wait::of(for_owners(reason)), Wait::Other, "{reason}");
+        }
+        for reason in [
+            "task: non-zero exit (1): no DHCP lease",
+            "waits for its data on m1, which is down; To restore it now: shoal recover leases",
+        ] {
+            assert_eq!(for_owners(reason), reason);
+        }
+    }
 
     #[test]
     fn the_name_of_an_awaited_service_is_not_taken_for_a_lease() {

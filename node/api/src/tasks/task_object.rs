@@ -9,7 +9,7 @@ use shoal_scheduler::{
     phrases,
     reconcile::DRAIN_LIMIT,
     sites,
-    spec::{Availability, PortConfig, PublishMode},
+    spec::{Availability, PortConfig, PublishMode, ServiceSpec},
     task::{ServiceId, Slot, TaskId, TaskReport, TaskState},
     view::{ClusterView, PendingSlot, ServiceView, TaskView, port_troubles, range_troubles},
 };
@@ -87,11 +87,17 @@ pub(crate) fn last_changes(view: &ClusterView) -> LastChanges {
 
 /// The field `Err` of a task.
 pub(crate) fn error_text(view: &ClusterView, task: &TaskView) -> String {
-    trouble(
-        &task.report.error,
-        &task.report.message,
-        notes_about_node(view, task),
-    )
+    let (report, notes) = (&task.report, notes_about_node(view, task));
+    let text = trouble(&report.error, &report.message, notes);
+    in_words_for(view.services.get(&report.service), &text)
+}
+
+/// Apps of Compose get the words of their owners, and Swarm's services keep their own.
+pub(crate) fn in_words_for(service: Option<&ServiceView>, reason: &str) -> String {
+    match service.is_some_and(|one| one.spec.labels.contains_key(ServiceSpec::DIALECT_LABEL)) {
+        true => phrases::for_owners(reason).to_owned(),
+        false => reason.to_owned(),
+    }
 }
 
 /// The text of the field `Err`: the task's error or, if there is none, what the task waits for, the limits that are not
@@ -220,7 +226,7 @@ pub(crate) fn pending(
             timestamp: since,
             state: TaskState::Pending.as_str().to_owned(),
             message: "pending task scheduling".into(),
-            err: slot.reason.clone(),
+            err: in_words_for(Some(service), &slot.reason),
             container_status: None,
             port_status: PortStatus { ports: Vec::new() },
         },

@@ -266,7 +266,8 @@ fn tasks(
             .pending_since
             .get(&(slot.service, slot.slot))
             .map(Duration::as_secs);
-        object.note = shortened(&slot.reason);
+        let service = view.services.get(&slot.service);
+        object.note = shortened(&task_object::in_words_for(service, &slot.reason));
         Some(object)
     });
     let reported = shown.into_iter().filter_map(|task| {

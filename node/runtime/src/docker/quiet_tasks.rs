@@ -169,7 +169,7 @@ impl Paused {
         if freezer.is_frozen() {
             // Its fence may thaw it at any moment.
             return Err(io::Error::other(
-                "it is frozen, because its lease has ended",
+                "it is frozen, because most machines are out of reach",
             ));
         }
         let _ = fs::File::create(&note)?.write_all(id.as_bytes());

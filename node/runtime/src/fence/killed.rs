@@ -50,12 +50,12 @@ impl fmt::Display for Killed {
         let why = match self.reason {
             Reason::LeaseEnds => "this node could not renew the service's lease",
             Reason::SilentEngine => "the container engine did not answer when the task had to stop",
-            Reason::NoFreeze => {
-                "this node could neither renew the service's lease nor freeze the task"
+            Reason::NoFreeze => "this machine could neither reach most others nor freeze the task",
+            Reason::StoppedFrozen => {
+                return f.write_str(
+                    "killed while it was frozen, because this machine could not reach most others",
+                );
             }
-            Reason::StoppedFrozen => return f.write_str(
-                "killed while it was frozen, because this node could not renew the service's lease",
-            ),
             Reason::FenceDied => "a process that guards the service's lease died",
         };
         write!(f, "killed, because {why}")?;
