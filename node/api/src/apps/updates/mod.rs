@@ -144,6 +144,8 @@ fn hindrance(view: &ClusterView, app: &str) -> Option<&'static str> {
             && view.nodes.get(node).is_some_and(|node| node.is_demoted)
     }) {
         Some("its data is on a worker, which makes no snapshots for updates")
+    } else if verdict::runs(view, app) == Some(false) {
+        Some("it does not run")
     } else {
         None
     }

@@ -64,11 +64,15 @@ pub(super) fn can_be_judged(view: &ClusterView, app: &str, now: Duration) -> boo
                 .iter()
                 .any(|own| own.id == one.service.id && own.job.is_none())
     });
-    let runs = |steady: BTreeSet<TaskId>| {
-        let mut tasks = view.tasks.values().map(|task| &task.report);
-        tasks.any(|task| steady.contains(&task.id) && !task.is_halted())
-    };
-    crashes || steady_tasks(view, &services, &unhealthy_services(view, app)).is_some_and(runs)
+    crashes || runs(view, app) == Some(true)
+}
+
+/// Whether any container of an app runs. `None`: some are starting or crashing.
+pub(super) fn runs(view: &ClusterView, app: &str) -> Option<bool> {
+    let services = super::services_of(view, app);
+    let steady = steady_tasks(view, &services, &unhealthy_services(view, app))?;
+    let mut tasks = view.tasks.values().map(|task| &task.report);
+    Some(tasks.any(|task| steady.contains(&task.id) && !task.is_halted()))
 }
 
 /// The tasks of these services, if all are there, up to date, and healthy or stopped by a user. `unhealthy`: the names of
@@ -336,6 +340,19 @@ mod tests {
             app.set(WEB, state, 5);
             assert_eq!(can_be_judged(&app.0, "app", Duration::ZERO), expected);
         }
+    }
+
+    #[test]
+    fn only_a_stopped_app_is_listed_as_left_out() {
+        let mut app = App::new();
+        for service in app.0.services.values_mut() {
+            let labels = &mut Arc::make_mut(&mut service.spec).labels;
+            labels.insert("com.docker.stack.namespace".into(), "app".into());
+        }
+        assert_eq!(super::super::hindrance(&app.0, "app"), None);
+        (app.0.services.values_mut()).for_each(|one| one.desired_tasks = 0);
+        assert!(!can_be_judged(&app.0, "app", Duration::ZERO));
+        assert!(super::super::hindrance(&app.0, "app").is_some());
     }
 
     #[test]
