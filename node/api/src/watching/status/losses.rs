@@ -26,6 +26,7 @@ const FETCH_RATE: u64 = 10 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Loss {
     AllData,
+    LastCopy,
     SinceBackup(u64),
     ManualRestore,
     Majority,
@@ -58,6 +59,7 @@ impl Loss {
     fn words(self, back: &str, writes: u64) -> String {
         match self {
             Self::AllData => "down, and the data has no copy or backup".to_owned(),
+            Self::LastCopy => "down, because no other machine that is up has a copy".to_owned(),
             Self::SinceBackup(age) => format!(
                 "down until you restore a backup, which is {} old",
                 span(age)
@@ -115,11 +117,15 @@ impl<'a> Death<'a> {
     pub(super) fn forecast(&self, apps: &Apps<'_>) -> (Vec<String>, Vec<Comeback>) {
         let mut groups = BTreeMap::<_, Vec<Comeback>>::new();
         for (name, app) in apps.iter().filter(|_| self.node.status != NodeStatus::Down) {
-            let Some(loss) = [self.data(app), self.tasks(app), self.room(app)]
-                .into_iter()
-                .flatten()
-                .min()
-            else {
+            let Some(loss) = [
+                self.data(app),
+                self.displaced_data(app),
+                self.tasks(app),
+                self.room(app),
+            ]
+            .into_iter()
+            .flatten()
+            .min() else {
                 continue;
             };
             let (mut one, mut heirs) = (Comeback::default(), BTreeSet::new());
@@ -260,6 +266,25 @@ impl<'a> Death<'a> {
         })
     }
 
+    /// For an app whose machine is down already, and which still needs the others to come back.
+    fn displaced_data(&self, app: &App<'_>) -> Option<Loss> {
+        let is_down = |name: &String| {
+            let mut named = (self.view.nodes.values()).filter(|one| one.hostname == *name);
+            named.all(|one| one.status == NodeStatus::Down)
+        };
+        let waiting = app.volumes.iter().filter(|one| is_down(&one.node));
+        let losses = waiting.filter_map(|volume| {
+            let service = (app.services.iter()).find(|one| one.spec.name == volume.service)?;
+            let mut keepers = volume.good_copies().map(|copy| &copy.node).peekable();
+            keepers.peek().filter(|_| service.desired_tasks > 0)?;
+            if keepers.all(|name| *name == self.node.hostname) {
+                return Some(Loss::LastCopy);
+            }
+            (!self.has_majority && !service.spec.is_per_zone()).then_some(Loss::Majority)
+        });
+        losses.min()
+    }
+
     fn tasks(&self, app: &App<'_>) -> Option<Loss> {
         let losses = app.services.iter().filter_map(|service| {
             let spec = &service.spec;
@@ -321,6 +346,43 @@ mod tests {
         assert!(needs_majority(&voters(&["a", "b"]), "worker"));
         assert!(!needs_majority(&voters(&["a", "b"]), "b"));
         assert!(needs_majority(&voters(&["a", "b", "c"]), "b"));
+    }
+
+    #[test]
+    fn an_app_whose_machine_is_dead_needs_the_others_to_come_back() {
+        let mut view = shoal_samples::view("n", &[shoal_samples::service(1, r#"{"Name": "db"}"#)]);
+        (view.services.values_mut()).for_each(|one| one.desired_tasks = 1);
+        let [mut home, mut next] = [1, 2].map(shoal_samples::node);
+        (home.hostname, home.status, next.hostname) = ("m1".into(), NodeStatus::Down, "m2".into());
+        view.nodes.insert(home.id, home);
+        for (keeper, has_majority, expected) in [
+            ("m3", true, None),
+            ("m3", false, Some(Loss::Majority)),
+            ("m2", true, Some(Loss::LastCopy)),
+        ] {
+            let volume = VolumeStatus {
+                service: "db".into(),
+                node: "m1".into(),
+                copies: vec![CopyStatus {
+                    node: keeper.into(),
+                    ..CopyStatus::default()
+                }],
+                ..VolumeStatus::default()
+            };
+            let mut app = App::default();
+            (app.services, app.volumes) = (view.services.values().collect(), vec![&volume]);
+            let death = Death {
+                plan: Cluster::default().failover(None),
+                view: &view,
+                node: &next,
+                now: 1_000,
+                has_majority,
+                voters: &Voters::default(),
+            };
+            let (lines, _) = death.forecast(&Apps::from([("db", app)]));
+            let expected = expected.map(|loss| format!("db: {}", loss.words("", 0)));
+            assert_eq!(lines, Vec::from_iter(expected));
+        }
     }
 
     #[test]
