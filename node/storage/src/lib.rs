@@ -65,6 +65,7 @@ pub use edits::EditedFiles;
 pub use inquiries::Inquiry;
 pub use maintenance::{PackageError, week_time};
 pub use other_disk::keep_copies_in;
+pub use returning::apps_returning_to;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
     jobs::DataJob,

@@ -15,9 +15,9 @@ use shoal_runtime::docker::CopyMark;
 use shoal_scheduler::{
     order::Order,
     recovery::{CopiedData, Step},
-    spec::{Availability, Folder},
+    spec::{Availability, Folder, ServiceSpec},
     task::Slot,
-    view::{ClusterView, NodeStatus},
+    view::{ClusterView, NodeStatus, NodeView},
 };
 use tokio::time::{Instant, sleep};
 
@@ -171,6 +171,37 @@ fn write_notes(notes: BTreeMap<PathBuf, Option<String>>) {
     }
 }
 
+/// The folders of these services, if they are protected as a whole, and all their folders are on this machine.
+fn folders_on<'a>(
+    node: NodeId,
+    mut specs: impl Iterator<Item = &'a ServiceSpec> + Clone,
+) -> Option<Vec<Folder>> {
+    let folders = Vec::from_iter(specs.clone().flat_map(|spec| spec.extras().folders));
+    let is_own = !folders.is_empty()
+        && folders.iter().all(|one| one.node == node.to_string())
+        && specs.all(ServiceSpec::stays_together);
+    is_own.then_some(folders)
+}
+
+/// The restored apps that a machine asks back, unless a user has moved them or changed their folders. Only it knows that.
+#[doc(hidden)]
+#[must_use]
+pub fn apps_returning_to(view: &ClusterView, node: NodeId) -> BTreeSet<&str> {
+    let is_active = |one: &NodeView| one.spec.availability == Availability::Active;
+    let restored = view.copies.iter().filter(|one| {
+        one.restore.is_some() && one.home != Some(node) && matches!(one.slot, Slot::Number(_))
+    });
+    let apps = restored.filter_map(|one| view.app_of(one.service));
+    apps.filter(|app| {
+        let services = view.services.values();
+        let specs = (services.filter(|one| view.app_of(one.id) == Some(app)))
+            .map(|one| &*one.spec)
+            .filter(|spec| spec.copies().is_some() && spec.mirror().is_none());
+        view.nodes.get(&node).is_some_and(is_active) && folders_on(node, specs).is_some()
+    })
+    .collect()
+}
+
 /// Data of an app that is protected as a whole, which was restored or drained away from its folders on this machine.
 struct Displaced {
     home: NodeId,
@@ -199,16 +230,13 @@ impl Displaced {
             .iter()
             .filter_map(|id| view.services.get(id))
             .map(|one| &one.spec);
-        let folders = Vec::from_iter(specs.clone().flat_map(|spec| spec.extras().folders));
-        let is_own = !folders.is_empty()
-            && folders.iter().all(|one| one.node == me.id.to_string())
-            && specs.clone().all(|spec| spec.stays_together());
+        let folders = folders_on(me.id, specs.map(|spec| &**spec))?;
         let is_calm =
             data.step == Step::Stay && !data.lacks_voters && home.status == NodeStatus::Ready;
         let is_fit = me.spec.availability == Availability::Active
             && me.disk_trouble().is_none()
             && me.facts.full_disks.is_empty();
-        (is_own && is_calm && is_fit).then_some(Self {
+        (is_calm && is_fit).then_some(Self {
             home: home.id,
             folders,
             left_at: drained_at.or(first.restore.map(|one| one.restored_at.as_secs()))?,

@@ -1,16 +1,31 @@
 //! The sentence for the end of an alarm.
 
 use shoal_api_types::protection::schedule_secret;
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     condition::Subject,
     task::ServiceId,
     view::{ClusterView, ServiceView},
 };
+use shoal_storage::apps_returning_to;
+
+use super::{failures::node_name, words::listed};
 
 /// `old` is the sentence of its beginning.
 pub(super) fn sentence(view: &ClusterView, subject: &Subject, old: &str) -> String {
     recovery(view, subject)
         .unwrap_or_else(|| format!("Over, because it was removed or stopped: {old}"))
+}
+
+/// Announces the return of apps to a machine that is back.
+pub(crate) fn move_back(view: &ClusterView, node: NodeId) -> Option<String> {
+    let (apps, name) = (apps_returning_to(view, node), node_name(view, node));
+    (!apps.is_empty()).then(|| {
+        format!(
+            "these apps soon restart once, to move back to {name}, unless you have moved them or changed their folders: {}",
+            listed(apps)
+        )
+    })
 }
 
 /// `None`: the subject is gone.
@@ -21,7 +36,13 @@ fn recovery(view: &ClusterView, subject: &Subject) -> Option<String> {
     };
     let gets_copies = |slot: &str| service(view, slot.rsplit_once('.')?.0)?.spec.copies();
     match subject {
-        Subject::Node(id) => node(id).map(|name| format!("{name} is back")),
+        Subject::Node(id) => {
+            let name = node(id)?;
+            Some(match move_back(view, id.parse().ok()?) {
+                Some(words) => format!("{name} is back, and {words}"),
+                None => format!("{name} is back"),
+            })
+        }
         Subject::Engine(id) => node(id).map(|name| format!("{name} can run containers again")),
         Subject::Disk(id) => node(id).map(|name| format!("The disk of {name} is fine again")),
         Subject::State => {

@@ -4,7 +4,7 @@
 
 #![expect(missing_docs, reason = "public only for the other crates of a node")]
 
-mod all_clear;
+pub(crate) mod all_clear;
 mod apps;
 mod changes;
 mod compat;

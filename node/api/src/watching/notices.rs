@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     condition::Subject,
     recovery::{CopiedData, DataOverview},
-    view::{ClusterView, CopiesView},
+    view::{ClusterView, CopiesView, NodeStatus},
 };
 
 use crate::monitor::{
+    all_clear::move_back,
     failures::node_name,
     incidents::Told,
     words::{bound, listed},
@@ -87,12 +89,16 @@ pub(super) fn warnings(
         dropped.extend(all.into_iter().flat_map(|(_, words)| words));
         merged.push(format!("copies have replaced the data of {apps}. What {node} had may be newer, and is kept: see shoal snapshot ls"));
     }
+    let is_up =
+        |node: &&NodeId| (view.nodes.get(node)).is_some_and(|one| one.status == NodeStatus::Ready);
+    let returned = told.machines.iter().filter(is_up);
     view.warnings
         .iter()
         .filter(|words| !dropped.contains(*words))
         .cloned()
         .chain(merged)
         .chain(countdowns(view, overview, now))
+        .chain(returned.filter_map(|node| move_back(view, *node)))
         .collect()
 }
 

@@ -221,6 +221,33 @@ fn an_app_that_was_idle_may_lack_the_writes_since_the_last_look_at_it() {
 }
 
 #[test]
+fn the_move_back_to_its_folders_is_announced_until_an_app_is_back() {
+    let mut home = Home::new();
+    let labels = json!({"shoal.copies": "2", "shoal.together": "true"});
+    let mount = json!({"Type": "volume", "Source": "data", "VolumeOptions": {"Labels": labels}});
+    let extras = json!({"Folders": [{"Path": "/srv/wiki", "Node": node(2).id.to_string()}]});
+    let spec = json!({
+        "Name": "a10",
+        "Labels": {"com.docker.stack.namespace": "wiki", "shoal.container": extras.to_string()},
+        "TaskTemplate": {"ContainerSpec": {"Image": "db", "Mounts": [mount]}},
+    });
+    home.view.services.get_mut(&ServiceId(10)).unwrap().spec = service(10, &spec.to_string()).spec;
+    home.set_power(false);
+    home.after(0);
+    home.restore(10, true);
+    home.restore(11, true);
+    home.set_power(true);
+    home.after(1);
+    let back = home.messages.last().unwrap();
+    assert!(back.ends_with(": wiki"), "{back}");
+    home.view.copies[0].home = Some(node(2).id);
+    assert_eq!(
+        crate::monitor::all_clear::move_back(&home.view, node(2).id),
+        None
+    );
+}
+
+#[test]
 fn a_second_writer_and_a_damaged_copy_are_told_during_a_story() {
     let mut home = Home::new();
     home.set_power(false);
