@@ -73,11 +73,18 @@ impl Failover {
     }
 }
 
+/// In each reason why an app waits for memory or disk space.
+#[doc(hidden)]
+pub const NO_ROOM: &str = "no room";
+
 impl Part {
     /// Why it has no heir, for users.
     #[must_use]
     pub fn lack_of_room(&self) -> String {
-        let mut words = format!("no room for {} of memory", size_text(self.footprint.memory));
+        let mut words = format!(
+            "{NO_ROOM} for {} of memory",
+            size_text(self.footprint.memory)
+        );
         if self.footprint.data > 0 && self.targets.iter().any(|node| !self.keepers.contains(node)) {
             words += &format!(" and {} of data", size_text(self.footprint.data));
         }

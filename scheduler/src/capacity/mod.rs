@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-pub use failover::{Failover, Fate};
+pub use failover::{Failover, Fate, NO_ROOM};
 pub use footprint::{Footprint, Sample, is_measured};
 pub(crate) use footprint::{Footprints, Meter, is_steered};
 pub use rebalance::Move;

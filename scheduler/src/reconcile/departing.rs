@@ -144,8 +144,8 @@ fn reason_to_yield<'a>(
     });
     if let Some(other) = owners_task {
         let why = match other.has_settled {
-            true => "its owner runs it now",
-            false => "its successor is ready",
+            true => super::stopped::FOR_OWNER,
+            false => super::stopped::FOR_SUCCESSOR,
         };
         return Some((why, other));
     }

@@ -49,6 +49,14 @@ use crate::{
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::Ledger;
 
+/// The reasons for stopping a task that the simulator's checkers tell apart. A report has only their text.
+#[doc(hidden)]
+pub mod stopped {
+    pub const FOR_UPDATE: &str = "replaced by an update";
+    pub const FOR_OWNER: &str = "its owner runs it now";
+    pub const FOR_SUCCESSOR: &str = "its successor is ready";
+}
+
 /// A slot of a service.
 pub type SlotKey = (ServiceId, Slot);
 

@@ -54,7 +54,7 @@ pub(super) fn decide(
     for task in staying.iter().filter(|task| !is_chosen(task)) {
         let why = match task.report.template == template {
             true => "the slot has another task",
-            false => "replaced by an update",
+            false => super::stopped::FOR_UPDATE,
         };
         decision.stop(task.report.id, why);
     }

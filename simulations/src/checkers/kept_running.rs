@@ -16,6 +16,7 @@ use std::{
 
 use shoal_scheduler::{
     peer::Peer,
+    reconcile::stopped,
     registry::{Key, kind},
     spec::ServiceSpec,
     task::{ServiceId, Slot, TaskId, TaskReport, TaskState},
@@ -82,11 +83,11 @@ impl KeptRunning {
                 let (report, slot) = (&task.report, task.slot_key());
                 let is_yielded = |why: &str| report.message == why && !report.state.is_terminal();
                 let to_a_liar = || is_hostile_slot(world, peer, &slot);
-                report.message.starts_with("replaced by an update")
+                report.message.starts_with(stopped::FOR_UPDATE)
                     || is_removed(peer, report)
                     || self.shutting_down.get(&machine) == Some(&world.machines[machine].life)
-                    || (is_yielded("its owner runs it now") && to_a_liar())
-                    || (is_yielded("its successor is ready")
+                    || (is_yielded(stopped::FOR_OWNER) && to_a_liar())
+                    || (is_yielded(stopped::FOR_SUCCESSOR)
                         && (has_successor(world, machine, &slot) || to_a_liar()))
             });
             self.excused.extend(excused.map(|task| task.report.id));
@@ -260,7 +261,7 @@ mod tests {
             let peer = world.machines[machine].peer.as_ref();
             let yields = peer.is_some_and(|peer| {
                 let mut tasks = peer.local_tasks();
-                tasks.any(|task| task.report.message == "its owner runs it now")
+                tasks.any(|task| task.report.message == stopped::FOR_OWNER)
             });
             if yields && !is_removed {
                 let node = world.machines[2].id();

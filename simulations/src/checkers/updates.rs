@@ -13,7 +13,7 @@ use shoal_scheduler::{
     observed::Topic,
     peer::Peer,
     placement::Input,
-    reconcile::LocalTask,
+    reconcile::{LocalTask, stopped},
     spec::Availability,
     task::{ServiceId, Slot, TaskId, TaskReport, TaskState},
     update::Stage,
@@ -44,7 +44,7 @@ impl Checker for Updates {
         let replaced = peer.local_tasks().filter(|task| {
             task.is_stopping()
                 && task.report.run == 0
-                && task.report.message.starts_with("replaced by an update")
+                && task.report.message.starts_with(stopped::FOR_UPDATE)
         });
         let known = self.replaced.entry(machine).or_default();
         let mut touched = BTreeSet::new();

@@ -336,10 +336,9 @@ impl Household {
                     (0..self.managers).any(|at| at != dead && self.has_ample_room(at, needed)),
                 ),
             )?;
-            let says_why = view
-                .iter()
-                .flat_map(|view| &view.pending)
-                .any(|one| one.service == id && one.reason.contains("no room"));
+            let says_why = view.iter().flat_map(|view| &view.pending).any(|one| {
+                one.service == id && one.reason.contains(shoal_scheduler::capacity::NO_ROOM)
+            });
             self.check("what waits for room says so", wrong_if(!says_why))?;
         }
         self.world.boot(dead);

@@ -38,7 +38,9 @@ pub(super) fn steer(known: &mut Knowledge) {
                     .insert(PREFERRED_LABEL.to_owned(), node.to_string());
             } else {
                 for key in part.targets.iter().map(|node| (*service, *slot, *node)) {
-                    input.refusals.insert(key, "no room for its app".to_owned());
+                    input
+                        .refusals
+                        .insert(key, format!("{} for its app", crate::capacity::NO_ROOM));
                     known.placing.crowded_out.insert(key);
                 }
             }
