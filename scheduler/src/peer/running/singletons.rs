@@ -24,7 +24,7 @@ use crate::{
         knowledge::{Leased, leased::lease_of},
         orders::volume::{assessment::Assessment, copies::outwaits_removal, group::Group},
     },
-    reconcile::LocalTask,
+    reconcile::{LocalTask, SlotKey},
     recovery::Step,
     spec::ServiceSpec,
     task::{ServiceId, Slot, TaskId},
@@ -34,13 +34,16 @@ use crate::{
 /// because a replica may be waiting for its lease.
 const STOP_MARGIN: Duration = Duration::from_secs(60);
 
+/// Slots, each with the key of its lease.
+type Companions = BTreeMap<SlotKey, ServiceId>;
+
 /// A task of a singleton that has not ended.
 #[derive(Clone, Debug)]
 pub(super) struct Singleton {
     lease: ServiceId,
     /// The leases of the other slots that write to the task's volumes. The task needs these, too. Otherwise, each of two
     /// nodes could run one of the slots.
-    companions: Vec<ServiceId>,
+    companions: Companions,
     /// Whether it must not run beside another task with the same lease on this node.
     runs_alone: bool,
     /// Whether an earlier run of the agent has started it.
@@ -66,7 +69,7 @@ impl Singleton {
     /// The task's lease, which ends with the first of its companions. `None`: one of them does not last long enough.
     fn hold(&self, leased: &Leased, now: Duration) -> Option<Hold> {
         let mut hold = leased.with_grace(&self.lease, now)?;
-        for companion in &self.companions {
+        for companion in self.companions.values() {
             hold.until = hold.until.min(leased.with_grace(companion, now)?.until);
         }
         Some(hold)
@@ -74,9 +77,18 @@ impl Singleton {
 
     /// The numbers of its leases, if they all last long enough.
     fn numbers(&self, leased: &Leased, now: Duration) -> Option<Vec<u64>> {
-        let keys = [&self.lease].into_iter().chain(&self.companions);
+        let keys = [&self.lease].into_iter().chain(self.companions.values());
         keys.map(|key| Some(leased.lasting(key, now)?.number))
             .collect()
+    }
+
+    /// A slot whose data has gone to another node without that of the task needs its lease there.
+    fn drop_departed(&mut self, known: &Knowledge, own: &SlotKey) {
+        let home = |slot: &SlotKey| known.desired.catalog.home(slot).map(|home| &home.node);
+        self.companions.retain(|slot, _| {
+            let homes = home(own).zip(home(slot));
+            homes.is_none_or(|(own, other)| own == other || *own != known.me().to_string())
+        });
     }
 
     fn may_thaw(&self) -> bool {
@@ -181,7 +193,7 @@ impl Running {
         if let Some(lease) = lease_of(spec, slot) {
             let singleton = Singleton {
                 lease,
-                companions: Vec::new(),
+                companions: Companions::new(),
                 runs_alone: spec.is_singleton(),
                 is_adopted,
                 until: None,
@@ -232,7 +244,7 @@ impl Running {
             }
             let mut keys = [key]
                 .into_iter()
-                .chain(singleton.companions.iter().copied());
+                .chain(singleton.companions.values().copied());
             let lack = keys.find_map(|key| known.leased.lacks.get(&key));
             let waits = || Missing::anywhere("preparing; waits for the service's lease".to_owned());
             return Err(lack.map_or_else(waits, |lack| match lack.is_here_only {
@@ -261,7 +273,7 @@ impl Running {
 
     /// The leases of the slots that write to the same volumes as a task. Fails if another node has restored the volumes
     /// while the task waited.
-    fn companions_of(&self, known: &Knowledge, id: TaskId) -> Result<Vec<ServiceId>, Missing> {
+    fn companions_of(&self, known: &Knowledge, id: TaskId) -> Result<Companions, Missing> {
         let gets_copies = self
             .specs
             .get(&id)
@@ -269,7 +281,7 @@ impl Running {
         let task = known.tasks.own.get(&id).filter(|_| gets_copies);
         let Some(group) = task.and_then(|task| Group::of(&known.desired, &task.slot_key()).ok())
         else {
-            return Ok(Vec::new());
+            return Ok(Companions::new());
         };
         if group.from != known.me() {
             // The data was on a node that was removed, and has never had a copy.
@@ -277,7 +289,7 @@ impl Running {
             if known.desired.catalog.member(&group.from).is_none()
                 && !slots.any(|slot| outwaits_removal(&known.desired, slot))
             {
-                return Ok(Vec::new());
+                return Ok(Companions::new());
             }
             let home = known.desired.name_for_people(&group.from);
             return Err(Missing::anywhere(format!(
@@ -287,7 +299,7 @@ impl Running {
         let services = known.desired.catalog.services();
         let slots = group.slots.iter();
         Ok(slots
-            .filter_map(|(service, slot)| lease_of(&services.get(service)?.spec, *slot))
+            .filter_map(|slot| Some((*slot, lease_of(&services.get(&slot.0)?.spec, slot.1)?)))
             .collect())
     }
 
@@ -338,12 +350,13 @@ impl Running {
                 // A last copy may have renewed the lease beyond the task's end. Its restore need not wait for a further grace.
                 if singleton.freezing.is_none() || !singleton.is_fenced(now) {
                     lapsing.insert(singleton.lease);
-                    lapsing.extend(&singleton.companions);
+                    lapsing.extend(singleton.companions.values());
                 }
                 return true;
             }
+            singleton.drop_departed(known, &task.slot_key());
             *wanted.entry(singleton.lease).or_default() |= singleton.is_adopted;
-            for companion in &singleton.companions {
+            for companion in singleton.companions.values() {
                 wanted.entry(*companion).or_default();
             }
             if is_stuck || !is_with_runtime(task) {

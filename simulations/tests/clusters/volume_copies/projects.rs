@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn add(world: &mut World, name: &str, volume: &str, depends_on: &str) {
+fn spec_in_shop(world: &World, name: &str, volume: &str, depends_on: &str) -> Value {
     let mut spec = spec(name, &[("together", "true"), ("pause_share", "1%")]);
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!(volume);
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"]["Labels"]["com.docker.stack.namespace"] =
@@ -14,13 +14,12 @@ fn add(world: &mut World, name: &str, volume: &str, depends_on: &str) {
         "shoal.depends_on": depends_on,
         shoal_scheduler::spec::ServiceSpec::FIRST_HOME_LABEL: world.machines[0].id().to_string(),
     });
-    ordered(
-        world,
-        0,
-        Order::CreateService {
-            spec_json: spec.to_string(),
-        },
-    );
+    spec
+}
+
+fn add(world: &mut World, name: &str, volume: &str, depends_on: &str) {
+    let spec_json = spec_in_shop(world, name, volume, depends_on).to_string();
+    ordered(world, 0, Order::CreateService { spec_json });
 }
 
 fn shop(seed: u64) -> World {
@@ -78,6 +77,28 @@ fn a_new_service_without_a_copy_does_not_keep_the_others_from_theirs() {
         world.cut_power(0);
         restored(&mut world, SECOND * 40);
     }
+}
+
+#[test]
+fn a_service_that_leaves_the_others_runs_on_its_new_machine_without_their_restart() {
+    let mut world = shop(1);
+    let mut db = spec_in_shop(&world, DB, "data", "");
+    db["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"]["Labels"]["shoal.together"] =
+        json!("false");
+    let mut web = spec_in_shop(&world, "web", "uploads", "");
+    web["TaskTemplate"]["ForceUpdate"] = json!(1);
+    for spec in [web, db] {
+        let order = update(&mut world, 0, &spec);
+        ordered(&mut world, 0, order);
+        pass(&mut world, SECOND * 30);
+    }
+    let web = world.running_tasks("web");
+    let order = crate::volume_moves::move_to(&mut world, 0, Some(1));
+    ordered(&mut world, 0, order);
+    let end = world.now() + SECOND * 60;
+    while world.next_event(end).is_some() {}
+    assert_eq!((places(&world), web.len()), (vec![1], 1));
+    assert_eq!(world.running_tasks("web"), web);
 }
 
 #[test]
