@@ -196,6 +196,27 @@ fn a_machine_that_was_cut_off_stops_writing_and_later_reports_its_newer_data() {
     assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
 }
 
+/// A worker sets nothing aside.
+#[test]
+fn data_does_not_move_on_the_small_side_of_a_partition() {
+    let mut world = with(&[DB], &[("every", "1h")], 5, 1);
+    crate::demoting::demote(&mut world, 0, 4).unwrap();
+    pass(&mut world, SECOND * 60);
+    write(&mut world, 0, "data");
+    world.links.partition(&[0, 4], &[1, 2, 3]);
+    pass(&mut world, SECOND * 15);
+    let newer = writes(&world, 0);
+    let order = crate::volume_moves::move_to(&mut world, 0, Some(4));
+    world.order(0, order);
+    pass(&mut world, SECOND * 60);
+    world.links.mend();
+    pass(&mut world, SECOND * 60);
+    let home = places(&world)[0];
+    assert_eq!(copies(&mut world, home).set_aside.len(), 1);
+    let mut snapshots = world.machines.iter().flat_map(|one| one.snapshots.values());
+    assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
+}
+
 /// Seen by a user: after a typo in the volume's name, the real data lost its copies.
 #[test]
 fn a_volume_keeps_its_copies_while_its_service_mounts_another_one() {

@@ -295,6 +295,19 @@ fn check_node(known: &Knowledge, group: &Group, to: NodeId) -> Result<(), CopyFa
         .map_or(Ok(()), |reason| Err(CopyFailure::lasting(reason)))
 }
 
+/// Whether the other side of a partition may restore a copy. After a move, the newest data would count as outdated here, and a worker
+/// would not set it aside.
+fn may_be_restored_elsewhere(known: &Knowledge, group: &Group) -> bool {
+    let services = known.desired.catalog.services();
+    let mut specs = (group.slots.iter()).filter_map(|slot| Some(&services.get(&slot.0)?.spec));
+    specs.any(|spec| {
+        let is_of_zone = spec.is_per_zone();
+        spec.copies().is_some_and(|one| one.restore_after.is_some())
+            && known.leased.voters_of(is_of_zone).is_some()
+            && known.majority_since(is_of_zone).is_none()
+    })
+}
+
 /// Checks all that is known to make a move fail after the tasks have stopped.
 fn check(
     known: &Knowledge,
@@ -315,6 +328,11 @@ fn check(
             "{me} is paused, so it could not start the task again if the move failed. To change that: shoal node update \
              --availability active {me}"
         )));
+    }
+    if may_be_restored_elsewhere(known, group) {
+        return Err(CopyFailure::interruption(
+            "most machines are missing".to_owned(),
+        ));
     }
     let mut others = writers(known, group).into_iter();
     if let Some((_, service)) = others.find(|(slot, _)| !group.slots.contains(slot)) {
