@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use shoal_host::wall_time;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     condition::Subject,
@@ -80,13 +81,18 @@ impl Deliveries {
             }
             !has_died && now - *since < HANDOVER
         });
-        self.open
-            .retain(|topic, _| !topic.is_event() || alarms.contains_key(topic));
+        // Just after its start, an agent knows of no failed update yet.
+        self.open.retain(|topic, _| {
+            !topic.is_event()
+                || alarms.contains_key(topic)
+                || topic.is_recent_update(wall_time::now())
+        });
         self.ended_at
             .retain(|topic, at| self.open.contains_key(topic) || now - *at < RELAPSE);
         let all = alarms.keys().chain(self.open.keys());
         let differing: BTreeSet<Topic> = all
             .filter(|one| alarms.contains_key(one) != self.open.contains_key(one))
+            .filter(|one| alarms.contains_key(one) || !one.is_event())
             .cloned()
             .collect();
         self.pending_since
@@ -216,6 +222,24 @@ mod tests {
         assert_eq!(all, ["pi-2 is down", "pi-2 is back", "pi-2 is down"]);
         now += RELAPSE;
         assert_eq!(sent(&mut told, &[1], &mut now), ["pi-2 is back"]);
+    }
+
+    #[test]
+    fn a_failed_update_is_not_sent_again_by_an_agent_that_has_just_started() {
+        let (view, mut told) = (samples::view("n", &[]), Deliveries::default());
+        let event = crate::monitor::events::Event::Update("a".into(), wall_time::now().as_secs());
+        let failed = BTreeMap::from([(Topic::Event(event), "failed".to_owned())]);
+        let (mut now, mut sent) = (Instant::now(), 0);
+        for alarms in [&failed, &BTreeMap::new(), &failed] {
+            for _ in 0..2 {
+                now += DELAY;
+                for news in told.take_due(&view, alarms, 7, now) {
+                    told.record(view.this_node, &news, now);
+                    sent += 1;
+                }
+            }
+        }
+        assert_eq!(sent, 1);
     }
 
     #[test]

@@ -47,6 +47,11 @@ impl Topic {
         self.subject().is_none_or(Subject::is_event)
     }
 
+    /// Whether it is the failure of an update that still counts as news. `now`: the wall time since 1970.
+    pub(super) fn is_recent_update(&self, now: Duration) -> bool {
+        matches!(self, Self::Event(Event::Update(_, at)) if now.abs_diff(Duration::from_secs(*at)) < NEWS_FOR)
+    }
+
     /// See [`Subject::kind`].
     pub(super) fn kind(&self, begins: bool) -> &'static str {
         match self {
