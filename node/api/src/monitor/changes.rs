@@ -14,7 +14,11 @@ use shoal_scheduler::{
     volume::SCHEDULE_LABEL,
 };
 
-use super::failures::{is_believed, node_name, slot_name};
+use super::{
+    apps::Facts,
+    failures::{is_believed, node_name, slot_name},
+    updates::Updating,
+};
 
 /// The maximum number of slots that one entry names.
 const NAMED_MAX: usize = 5;
@@ -45,8 +49,8 @@ fn news(kind: &'static str, text: String) -> Change {
 }
 
 /// All changes except for moves.
-pub(super) fn between(before: &ClusterView, after: &ClusterView) -> Vec<Change> {
-    let mut changes = Vec::new();
+pub(super) fn between(before: &ClusterView, facts: &Facts<'_>, updating: &Updating) -> Vec<Change> {
+    let (after, mut changes) = (facts.view, Vec::new());
     for node in after
         .nodes
         .values()
@@ -76,7 +80,8 @@ pub(super) fn between(before: &ClusterView, after: &ClusterView) -> Vec<Change> 
         .values()
         .filter_map(|new| Some((before.services.get(&new.id)?, new)))
     {
-        changes.extend(of_spec(old, new).into_iter().chain(of_update(old, new)));
+        changes.extend(of_spec(old, new).filter(|_| !updating.covers(facts, new.id)));
+        changes.extend(of_update(old, new).filter(|_| !updating.covers_progress(facts, new.id)));
     }
     changes
 }

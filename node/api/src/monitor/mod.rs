@@ -24,6 +24,7 @@ mod recorder;
 mod room;
 mod task_usage;
 pub mod timeline;
+mod updates;
 pub mod usage;
 pub(crate) mod words;
 

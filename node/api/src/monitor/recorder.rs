@@ -33,6 +33,7 @@ use super::{
     incidents::{Incidents, Told},
     room::Room,
     timeline::{Entry, Timeline},
+    updates::Updating,
 };
 
 /// The minimum pause between two views. It grows by this much for every thousand tasks.
@@ -155,7 +156,7 @@ impl Recorder {
         let mut before = self.view.borrow_and_update().clone();
         self.timeline.load(before.cluster).await;
         let mut alarms = self.timeline.open_alarms(before.cluster).await;
-        let mut places = Places::default();
+        let (mut places, mut updating) = (Places::default(), Updating::default());
         let mut of = Watchers {
             open: OpenAlarms::resume(alarms.clone()),
             ..Watchers::default()
@@ -186,15 +187,19 @@ impl Recorder {
             let (told, limit) = (of.incidents.tell(&facts, &current), of.pause(&facts));
             let is_well = told.shown.keys().all(Subject::is_event)
                 && super::events::stopped_round(&view, &overview.maintenance).is_none();
+            let mut entries = updating.follow(&facts);
+            entries.extend(loss_entries(&self.observations.borrow(), &told, &current));
             self.observations.send_modify(|observed| {
-                (observed.sites, observed.told, observed.is_well) = (sites, Some(told), is_well);
+                observed.sites.clone_from(&sites);
+                (observed.told, observed.is_well) = (Some(told), is_well);
             });
             if !alarms.keys().eq(current.keys()) {
                 self.timeline.store_alarms(view.cluster, &current).await;
             }
-            let mut entries = alarm_entries(&view, &alarms, &current);
+            entries.extend(alarm_entries(&view, &alarms, &current));
+            entries.retain(|entry| !updating.covers_entry(&facts, entry));
             self.count(&before, &view, &entries, &current);
-            for change in changes::between(&before, &view)
+            for change in changes::between(&before, &facts, &updating)
                 .into_iter()
                 .chain(places.moves(&view))
             {
@@ -259,6 +264,19 @@ async fn states_of(zones: &mpsc::Sender<ZonesReply>) -> Vec<ZoneView> {
     let (reply, answer) = oneshot::channel();
     drop(zones.send(reply).await);
     answer.await.unwrap_or_default().states
+}
+
+/// An entry for each new message about what a failover has cost. No single alarm says that.
+fn loss_entries(before: &Observations, told: &Told, alarms: &Alarms) -> Vec<Entry> {
+    let is_known = |subject| before.told.iter().any(|old| old.sent.contains_key(subject));
+    let losses = told.sent.iter().filter(|(subject, _)| {
+        matches!(subject, Subject::Restore(..))
+            && !alarms.contains_key(*subject)
+            && !is_known(*subject)
+    });
+    losses
+        .map(|(_, text)| Entry::new("move", text, None))
+        .collect()
 }
 
 /// An entry for each alarm that has begun or ended.
