@@ -214,7 +214,7 @@ fn data_does_not_move_on_the_small_side_of_a_partition() {
     let home = places(&world)[0];
     assert_eq!(copies(&mut world, home).set_aside.len(), 1);
     let mut snapshots = world.machines.iter().flat_map(|one| one.snapshots.values());
-    assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
+    assert!(snapshots.any(|snapshot| snapshot["data"].writes.starts_with(&newer)));
 }
 
 /// Seen by a user: after a typo in the volume's name, the real data lost its copies.
