@@ -2,9 +2,11 @@
 
 mod breaks;
 mod mirrors;
+mod moves;
 mod operations;
 mod outages;
 mod projects;
+mod remedies;
 
 mod settings;
 mod sickness;

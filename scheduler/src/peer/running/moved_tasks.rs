@@ -7,7 +7,11 @@ use shoal_membership::NodeId;
 
 use super::{Running, copying::Writers, missing::Missing};
 use crate::{
-    peer::{Knowledge, Outbox, knowledge::Tasks, orders::volume::group::Group},
+    peer::{
+        Knowledge, Outbox,
+        knowledge::Tasks,
+        orders::volume::{copies, group::Group},
+    },
     reconcile::{LocalTask, SlotKey},
     spec::ServiceSpec,
     task::{TaskId, TaskState},
@@ -25,7 +29,7 @@ impl Running {
             });
             writers.collect()
         };
-        self.moves.poll(known, out, &writers);
+        self.moves.poll(known, out, &writers, &self.copying);
         self.poll_mirrors(known, out);
         let frozen = self.copying.frozen().count();
         self.poll_copying(known, out);
@@ -55,7 +59,8 @@ impl Running {
     /// Takes the next steps with the copies of volumes.
     fn poll_copying(&mut self, known: &mut Knowledge, out: &mut Outbox) {
         let mut copying = std::mem::take(&mut self.copying);
-        copying.poll(known, out, &self.mirroring, |known, group| {
+        let stopped = self.moves.stopped(known);
+        copying.poll(known, out, &self.mirroring, stopped, |known, group| {
             self.writers_of(known, group)
         });
         self.copying = copying;
@@ -68,7 +73,8 @@ impl Running {
             own.live()
                 .filter(|task| group.slots.contains(&task.slot_key()))
         };
-        // A task of an earlier version may lack the lease. It would go on writing after a restore on another node.
+        // A task of an earlier version may lack the lease. It would go on writing after a restore on another node. But if
+        // there are copies already, holding back the next ones only makes that restore lose more.
         let lacks_lease = |task: &LocalTask| {
             let service = services.get(&task.report.service);
             service.is_some_and(|one| one.spec.needs_lease())
@@ -78,7 +84,8 @@ impl Running {
             own.all()
                 .any(|other| other.slot_key() == task.slot_key() && other.report.ran_at.is_some())
         };
-        if self.moves.frozen() == Some(group) || tasks().any(lacks_lease) {
+        let has_copies = || !copies::copies_of_group(&known.desired, group).is_empty();
+        if self.moves.frozen() == Some(group) || (tasks().any(lacks_lease) && !has_copies()) {
             None
         } else if tasks().all(|task| self.has_ended(known, task)) {
             Some(Writers::Stopped)

@@ -1,7 +1,7 @@
 //! Moves the data of slots from this node to other nodes, one [`Group`] at a time.
 //!
 //! 1. The driver copies the volumes while the tasks run.
-//! 2. This node stops the tasks, and starts no other that writes to the volumes.
+//! 2. This node stops the tasks, and starts no other that writes to the volumes. Their copies get the last writes.
 //! 3. The driver copies the last changes, and the other node puts the volumes in place.
 //! 4. This node records the other node as the home. From then on, all plans give the slots to that node.
 //!
@@ -13,6 +13,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{
+    copying::Copying,
     one_move::{Move, Writers},
     setbacks::Setbacks,
     wishes::{Wish, wishes},
@@ -54,6 +55,13 @@ impl Moves {
         current.map(|current| &current.wish.group)
     }
 
+    /// The group whose tasks have stopped, until its last transfer begins.
+    pub(super) fn stopped(&self, known: &Knowledge) -> Option<&Group> {
+        let current = self.current.as_ref();
+        let current = current.filter(|current| current.has_stopped(known));
+        current.map(|current| &current.wish.group)
+    }
+
     /// The group that is moving, and its target.
     pub(super) fn under_way(&self) -> Option<(&Group, shoal_membership::NodeId)> {
         self.current.as_ref().map(|one| (&one.wish.group, one.to))
@@ -73,14 +81,20 @@ impl Moves {
     }
 
     /// Takes the next step that is possible now, and reports the state of all moves.
-    pub(super) fn poll(&mut self, known: &mut Knowledge, out: &mut Outbox, writers: Writers<'_>) {
+    pub(super) fn poll(
+        &mut self,
+        known: &mut Knowledge,
+        out: &mut Outbox,
+        writers: Writers<'_>,
+        copying: &Copying,
+    ) {
         let now = known.clock.now.monotonic;
         let wishes_now = |moves: &Self, out: &mut Outbox| {
             wishes(known, out, |order| moves.setbacks.has_failed(order))
         };
         let mut wishes = wishes_now(self, out);
         if let Some(mut current) = self.current.take() {
-            match current.advance(known, out, &wishes, writers) {
+            match current.advance(known, out, &wishes, writers, copying) {
                 Ok(true) => self.current = Some(current),
                 Ok(false) => {}
                 Err(failure) => {

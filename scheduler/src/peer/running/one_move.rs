@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use shoal_membership::NodeId;
 
-use super::wishes::Wish;
+use super::{copying::Copying, wishes::Wish};
 use crate::{
     observed::{MoveReport, MoveStage},
     peer::{
@@ -105,6 +105,12 @@ impl Move {
         !matches!(self.step, Step::Copying(_))
     }
 
+    /// Whether the tasks have stopped, and the last transfer has not begun.
+    pub(super) fn has_stopped(&self, known: &Knowledge) -> bool {
+        let is_of_another = |task: &LocalTask| !self.wish.group.slots.contains(&task.slot_key());
+        self.step == Step::Stopping && known.tasks.own.live().all(is_of_another)
+    }
+
     fn ticket(&self) -> Option<Ticket> {
         match self.step {
             Step::Copying(ticket) | Step::Finishing(ticket) => Some(ticket),
@@ -119,6 +125,7 @@ impl Move {
         out: &mut Outbox,
         wishes: &[Wish],
         writers: Writers<'_>,
+        copying: &Copying,
     ) -> Result<bool, CopyFailure> {
         if self.step == Step::HandingOver {
             return Ok(self.hand_over(known, out));
@@ -150,8 +157,7 @@ impl Move {
             }
             _ => {}
         }
-        let is_of_another = |task: &LocalTask| !group.slots.contains(&task.slot_key());
-        if self.step == Step::Stopping && known.tasks.own.live().all(is_of_another) {
+        if self.has_stopped(known) && (self.is_mirrored || copying.lets_move(known, group)) {
             let now = known.clock.now.monotonic;
             self.deadline = Some(now + now.saturating_sub(self.began_at) + FINISHING_MARGIN);
             self.step = Step::Finishing(if self.is_mirrored {

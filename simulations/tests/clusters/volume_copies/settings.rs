@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 use shoal_membership::Profile;
-use shoal_scheduler::order::Order;
+use shoal_scheduler::{order::Order, spec::Availability};
 use shoal_sim::World;
 
-use super::{copies, pass, restored, spec, with};
+use super::{copies, pass, restored, spec, with, write, writes};
 use crate::{
     ordering::ordered,
-    volume_moves::{DB, SECOND, places, update},
+    volume_moves::{DB, SECOND, places, set_availability, update},
 };
 
 #[test]
@@ -79,4 +79,19 @@ fn a_task_that_never_restarts_is_restored_again_after_its_first_machine_has_retu
     world.cut_power(second);
     pass(&mut world, SECOND * 120);
     assert_eq!(places(&world).len(), 1);
+}
+
+#[test]
+fn copies_go_on_if_a_paused_machine_keeps_a_task_from_before_the_automatic_restores() {
+    let mut world = with(&[DB], &[("restore_after", "never")], 3, 1);
+    let order = set_availability(&mut world, 0, 0, Availability::Pause);
+    ordered(&mut world, 0, order);
+    let order = update(&mut world, 0, &spec(DB, &[]));
+    ordered(&mut world, 0, order);
+    pass(&mut world, SECOND * 30);
+    write(&mut world, 0, "data");
+    pass(&mut world, SECOND * 30);
+    let all = writes(&world, 0);
+    let mut snapshots = world.machines[1].snapshots.values();
+    assert!(snapshots.any(|snapshot| snapshot["data"].writes == all));
 }

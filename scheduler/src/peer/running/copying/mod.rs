@@ -2,7 +2,8 @@
 //!
 //! 1. The home of a slot lets its driver store snapshots on other nodes, the keepers, and records them (`taking.rs`).
 //! 2. Tasks write to the volumes only while their node has the slot's lease. So they stop on a node that is cut off.
-//!    A home that is sick or shuts down stops them, makes a last copy, and reports that copy by gossip.
+//!    A home that is sick or shuts down stops them, makes a last copy, and reports that copy by gossip. A move makes
+//!    one, too (`before_move.rs`).
 //! 3. When the [rule](crate::recovery) says so, another node gets the lease, restores the newest copy, and records itself
 //!    as the home, with a higher generation (`restoring.rs`). Only a node that reaches most voters can get the lease.
 //! 4. If the old home returns, its data may be newer than the copy. It stores a snapshot of that data, and records the
@@ -10,6 +11,7 @@
 //!
 //! Nothing here deletes data, and no rule compares the clocks of two nodes.
 
+mod before_move;
 mod health;
 mod restoring;
 mod round;
@@ -44,6 +46,7 @@ const WRITERS_MAX: usize = 32;
 pub(crate) struct Copying {
     jobs: Jobs,
     taking: taking::Taking,
+    before_move: before_move::BeforeMove,
     restoring: restoring::Restoring,
     setting_aside: setting_aside::SettingAside,
     machine: Machine,
@@ -181,6 +184,11 @@ impl Copying {
         self.taking.frozen()
     }
 
+    /// Whether the move of a group, whose tasks have stopped, need not wait for its copies any more.
+    pub(super) fn lets_move(&self, known: &Knowledge, group: &Group) -> bool {
+        self.before_move.is_done(known, group)
+    }
+
     /// The leases that this node needs for restores and last copies.
     pub(super) fn leases(&self) -> impl Iterator<Item = ServiceId> + '_ {
         self.restoring.leases().chain(self.taking.leases())
@@ -191,12 +199,14 @@ impl Copying {
         self.jobs.wakes_at
     }
 
-    /// Takes the steps that are possible now. `writers`: `None` if a group of this node must not be copied now.
+    /// Takes the steps that are possible now. `writers`: `None` if a group of this node must get no regular copy now.
+    /// `stopped`: the group whose tasks have stopped for a move.
     pub(super) fn poll(
         &mut self,
         known: &mut Knowledge,
         out: &mut Outbox,
         mirroring: &super::mirroring::Mirroring,
+        stopped: Option<&Group>,
         writers: impl Fn(&Knowledge, &Group) -> Option<Writers>,
     ) {
         self.jobs.wakes_at = None;
@@ -220,6 +230,7 @@ impl Copying {
             .into_iter()
             .filter(|(slot, ..)| known.desired.may_keep_data(&known.me(), slot.0))
             .partition(|(_, group, _)| group.from == known.me());
+        let moving = own.iter().find(|one| Some(&one.1) == stopped).cloned();
         let own = Vec::from_iter(own.into_iter().filter_map(|copied| {
             let writers = if mirroring.withholds(&copied.1) {
                 Writers::Unmounted
@@ -232,6 +243,8 @@ impl Copying {
         others.retain(|_| stays);
         self.taking
             .poll(known, out, &mut self.jobs, &self.machine, &own);
+        self.before_move
+            .poll(known, out, &mut self.jobs, stopped, moving.as_ref());
         self.restoring.poll(known, out, &mut self.jobs, &others);
         if is_able && stays && sickness.is_none() {
             let is_restored_here = |slot: &SlotKey| self.restoring.is_busy_with(slot);

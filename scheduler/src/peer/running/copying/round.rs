@@ -1,7 +1,7 @@
 //! Copies a group of volumes to its keepers, once. The jobs of such a round begin together, so that the driver
 //! can pause the tasks once for all of them. Further keepers are asked only in place of those that have failed.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
 use shoal_membership::NodeId;
 
@@ -46,6 +46,16 @@ impl Round {
             number: numbers.max().unwrap_or(0).saturating_add(1),
             has_run_command: false,
             trouble: None,
+        }
+    }
+
+    /// The settings for a round after the tasks have stopped. There is no task to pause, and every second counts.
+    pub(super) fn settings_at_rest(settings: &Copies) -> Copies {
+        Copies {
+            before: None,
+            pause_max: Duration::ZERO,
+            rate_max: 0,
+            ..settings.clone()
         }
     }
 
@@ -195,13 +205,13 @@ impl Round {
         if self.served.len() < wanted {
             let missing = wanted - self.served.len();
             let keepers = if desired.catalog.per_zone().contains(&slot.0) {
-                "nodes in the zone"
+                "machines in the zone"
             } else {
-                "managers"
+                "machines"
             };
             let few = || {
                 format!(
-                    "{missing} of {wanted} copies can't be made: there are too few other {keepers}, or some are down"
+                    "{missing} of {wanted} copies can't be made: too few other {keepers} are up and may keep copies"
                 )
             };
             return (self.served, Some(self.trouble.unwrap_or_else(few)));

@@ -327,13 +327,7 @@ impl Held {
         if !self.owes_last_copy() {
             return;
         }
-        // There is no task to pause, and every second counts.
-        let settings = Copies {
-            before: None,
-            pause_max: Duration::ZERO,
-            rate_max: 0,
-            ..settings.clone()
-        };
+        let settings = Round::settings_at_rest(settings);
         let copied = (&self.slot, &self.group, &settings);
         self.round
             .get_or_insert_with(|| Round::new(known, &self.slot, &self.group));
