@@ -34,7 +34,7 @@ const LAYOUT: Layout = Layout {
     table: "{{.ID}}\t{{.Slot}}\t{{.Node}}\t{{.Taken}}\t{{.Volumes}}\t{{.Kind}}",
     headers: &[
         ("ID", "ID"),
-        ("Slot", "SLOT"),
+        ("Slot", "DATA"),
         ("Node", "NODE"),
         ("Zone", "ZONE"),
         ("Taken", "TAKEN"),

@@ -188,7 +188,11 @@ impl Recorder {
             let is_well = told.shown.keys().all(Subject::is_event)
                 && super::events::stopped_round(&view, &overview.maintenance).is_none();
             let mut entries = updating.follow(&facts);
-            entries.extend(loss_entries(&self.observations.borrow(), &told, &current));
+            entries.extend(loss_entries(
+                self.observations.borrow().told.as_ref(),
+                &told,
+                &current,
+            ));
             self.observations.send_modify(|observed| {
                 observed.sites.clone_from(&sites);
                 (observed.told, observed.is_well) = (Some(told), is_well);
@@ -267,8 +271,8 @@ async fn states_of(zones: &mpsc::Sender<ZonesReply>) -> Vec<ZoneView> {
 }
 
 /// An entry for each new message about what a failover has cost. No single alarm says that.
-fn loss_entries(before: &Observations, told: &Told, alarms: &Alarms) -> Vec<Entry> {
-    let is_known = |subject| before.told.iter().any(|old| old.sent.contains_key(subject));
+pub(super) fn loss_entries(before: Option<&Told>, told: &Told, alarms: &Alarms) -> Vec<Entry> {
+    let is_known = |subject| before.is_some_and(|old| old.sent.contains_key(subject));
     let losses = told.sent.iter().filter(|(subject, _)| {
         matches!(subject, Subject::Restore(..))
             && !alarms.contains_key(*subject)

@@ -87,7 +87,7 @@ pub(super) fn warnings(
             node_name(view, node),
         );
         dropped.extend(all.into_iter().flat_map(|(_, words)| words));
-        merged.push(format!("copies have replaced the data of {apps}. What {node} had may be newer, and is kept: see shoal snapshot ls"));
+        merged.push(format!("{apps} went on from copies, which may lack the last writes on {node}. That machine has kept those in snapshots: see shoal snapshot ls"));
     }
     let is_up =
         |node: &&NodeId| (view.nodes.get(node)).is_some_and(|one| one.status == NodeStatus::Ready);

@@ -333,7 +333,7 @@ impl Story {
         let sentences = groups.into_values().rev().map(|group| {
             let loss = match group.iter().map(|one| one.2).max() {
                 None | Some(0) => "with all writes".to_owned(),
-                Some(seconds) => format!("without up to {} of writes", bound(seconds)),
+                Some(seconds) => format!("losing at most {} of writes", bound(seconds)),
             };
             let nodes =
                 Vec::from_iter(BTreeSet::from_iter(group.iter().map(|one| one.1))).join(" and ");

@@ -10,6 +10,7 @@ use shoal_scheduler::{
 };
 
 use super::*;
+use crate::monitor::recorder::loss_entries;
 
 const APPS: std::ops::Range<u128> = 10..22;
 
@@ -22,6 +23,8 @@ struct Home {
     incidents: Incidents,
     told: Told,
     messages: Vec<String>,
+    /// The entries of the timeline about losses.
+    losses: Vec<String>,
     now: Duration,
 }
 
@@ -86,6 +89,7 @@ impl Home {
             incidents,
             told,
             messages,
+            losses: Vec::new(),
             now: Duration::from_secs(1_000),
         }
     }
@@ -100,8 +104,10 @@ impl Home {
             sites: &[],
             now: self.now,
         };
-        let before =
-            std::mem::replace(&mut self.told, self.incidents.tell(&facts, &self.alarms)).sent;
+        let before = std::mem::replace(&mut self.told, self.incidents.tell(&facts, &self.alarms));
+        let losses = loss_entries(Some(&before), &self.told, &self.alarms);
+        self.losses.extend(losses.into_iter().map(|one| one.text));
+        let before = before.sent;
         let begun = self
             .told
             .sent
@@ -191,10 +197,11 @@ fn a_power_cut_takes_one_line_and_three_messages() {
     };
     assert!(down.starts_with("m2 is down. To be restored"), "{down}");
     assert!(
-        recovered.contains("and 6 more were restored on m3, without up to 31 s of writes"),
+        recovered.contains("and 6 more were restored on m3, losing at most 31 s of writes"),
         "{recovered}"
     );
     assert_eq!(back, "m2 is back");
+    assert_eq!(home.losses, std::slice::from_ref(recovered));
 
     (home.incidents, home.messages) = Default::default();
     assert_eq!(
@@ -217,7 +224,7 @@ fn an_app_that_was_idle_may_lack_the_writes_since_the_last_look_at_it() {
     home.after(0);
     home.restore(10, true);
     let lines = home.after(1).concat();
-    assert!(lines.contains("without up to 80 s of writes"), "{lines}");
+    assert!(lines.contains("losing at most 80 s of writes"), "{lines}");
 }
 
 #[test]

@@ -69,7 +69,7 @@ impl Loss {
             Self::OnlyMachine => "down, because no other machine may take over".to_owned(),
             Self::NoRoom => "down, because no other machine has room".to_owned(),
             Self::FailedDrill => "may stay down, because its last drill has failed".to_owned(),
-            Self::Restore { .. } => format!("{back}, without up to {} of writes", bound(writes)),
+            Self::Restore { .. } => format!("{back}, losing at most {} of writes", bound(writes)),
             Self::TakeOver => format!("{back}, with all flushed writes"),
             Self::Restart => back.to_owned(),
         }
@@ -336,6 +336,22 @@ mod tests {
 
     use super::*;
 
+    fn death<'a>(
+        view: &'a ClusterView,
+        node: &'a NodeView,
+        has_majority: bool,
+        voters: &'a Voters,
+    ) -> Death<'a> {
+        Death {
+            plan: Cluster::default().failover(None),
+            view,
+            node,
+            now: 1_000,
+            has_majority,
+            voters,
+        }
+    }
+
     #[test]
     fn a_worker_loses_its_leases_with_one_of_two_voters() {
         let voters = |ids: &[&str]| {
@@ -371,14 +387,8 @@ mod tests {
             };
             let mut app = App::default();
             (app.services, app.volumes) = (view.services.values().collect(), vec![&volume]);
-            let death = Death {
-                plan: Cluster::default().failover(None),
-                view: &view,
-                node: &next,
-                now: 1_000,
-                has_majority,
-                voters: &Voters::default(),
-            };
+            let voters = Voters::default();
+            let death = death(&view, &next, has_majority, &voters);
             let (lines, _) = death.forecast(&Apps::from([("db", app)]));
             let expected = expected.map(|loss| format!("db: {}", loss.words("", 0)));
             assert_eq!(lines, Vec::from_iter(expected));
@@ -421,14 +431,8 @@ mod tests {
             };
             let mut app = App::default();
             (app.services, app.volumes) = (view.services.values().collect(), vec![&volume]);
-            let death = Death {
-                plan: Cluster::default().failover(None),
-                view: &view,
-                node: &node,
-                now: 1_000,
-                has_majority,
-                voters: &Voters::default(),
-            };
+            let voters = Voters::default();
+            let death = death(&view, &node, has_majority, &voters);
             assert_eq!(death.data(&app), Some(expected));
         }
     }
