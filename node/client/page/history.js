@@ -28,7 +28,7 @@ export function Snapshots({ app, services, act, changes }) {
   const [showsCopies, showCopies] = useState(false);
   if (app.State === "down") return html`<p>The snapshots of a removed app are kept. They are listed here again when you deploy it.</p>`;
   const isShown = (row) => (showsCopies || !["copy", "standby"].includes(row.Kind)) && services.some((service) => row.Slot.startsWith(`${service.Name}.`));
-  const kindOf = ({ Kind, Node }) => (Kind === "replaced by a restore" ? `what ${Node} had before a restore, with any writes that it has lost` : Kind);
+  const kindOf = ({ Kind, Node }) => (Kind === "replaced by a restore" ? `the last data on ${Node} before a restore` : Kind);
   const described = (row) => ({ ...row, Kind: kindOf(row), What: `${row.ID}, of ${row.Slot.replace(/\.1$/, "")}` });
   const listing = all && { ...all, rows: all.rows.filter(isShown).map(described).reverse() };
   const button = (kind, text, { ID, Taken }) => html`<button aria-label="${text} snapshot ${ID}" onClick=${() => act({ kind, subject: `snapshot ${ID}, taken ${Taken.toLowerCase()}`, id: ID })}>${text}</button>`;

@@ -1,5 +1,7 @@
 //! The sentence for the end of an alarm.
 
+use std::collections::BTreeSet;
+
 use shoal_api_types::protection::schedule_secret;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -17,9 +19,14 @@ pub(super) fn sentence(view: &ClusterView, subject: &Subject, old: &str) -> Stri
         .unwrap_or_else(|| format!("Over, because it was removed or stopped: {old}"))
 }
 
-/// Announces the return of apps to a machine that is back.
-pub(crate) fn move_back(view: &ClusterView, node: NodeId) -> Option<String> {
-    let (apps, name) = (apps_returning_to(view, node), node_name(view, node));
+/// Announces the return of apps to a machine that is back. `were_back`: those that have been on it since.
+pub(crate) fn move_back(
+    view: &ClusterView,
+    node: NodeId,
+    were_back: &BTreeSet<String>,
+) -> Option<String> {
+    let (mut apps, name) = (apps_returning_to(view, node), node_name(view, node));
+    apps.retain(|app| !were_back.contains(*app));
     (!apps.is_empty()).then(|| {
         format!(
             "these apps soon restart once, to move back to {name}, unless you have moved them or changed their folders: {}",
@@ -38,7 +45,7 @@ fn recovery(view: &ClusterView, subject: &Subject) -> Option<String> {
     match subject {
         Subject::Node(id) => {
             let name = node(id)?;
-            Some(match move_back(view, id.parse().ok()?) {
+            Some(match move_back(view, id.parse().ok()?, &BTreeSet::new()) {
                 Some(words) => format!("{name} is back, and {words}"),
                 None => format!("{name} is back"),
             })

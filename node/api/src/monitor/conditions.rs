@@ -21,6 +21,8 @@ use super::{apps::Facts, paths};
 
 /// A restore has fetched its data before it stops a service, so it seldom needs longer than this.
 const RESTORE_TIME_MAX: Duration = Duration::from_secs(120);
+/// The plan follows a restore within this time. Until then, it still says that the slot waits for its former home.
+const REPLANNED_WITHIN: Duration = Duration::from_secs(5);
 
 pub(super) fn all(
     facts: &Facts<'_>,
@@ -29,6 +31,11 @@ pub(super) fn all(
 ) -> Vec<Condition> {
     let (view, overview) = (facts.view, facts.overview);
     let mut all = condition::of_cluster(view, overview, zones, facts.now);
+    for one in &mut all {
+        if matches!(one.cause, Cause::Waits { .. }) && was_just_restored(facts, &one.subject) {
+            one.cause = Cause::Unproven;
+        }
+    }
     all.extend(condition::of_sites(view, overview, facts.sites));
     all.extend(condition::of_addresses(addresses));
     let has_closed_paths = view.nodes.values().any(|one| !one.port_troubles.is_empty());
@@ -44,6 +51,12 @@ pub(super) fn all(
     all.extend(view.copies.iter().filter_map(|one| lag(facts, one)));
     all.extend(of_images_and_backups(protection));
     all
+}
+
+fn was_just_restored(facts: &Facts<'_>, subject: &Subject) -> bool {
+    let own = (facts.view.copies.iter()).filter(|one| Subject::Service(one.service) == *subject);
+    own.filter_map(|one| one.restore)
+        .any(|restore| facts.now.abs_diff(restore.restored_at) < REPLANNED_WITHIN)
 }
 
 fn unfinished_restore(service: &ServiceView, now: Duration) -> Option<Cause> {

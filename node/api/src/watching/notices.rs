@@ -87,18 +87,18 @@ pub(super) fn warnings(
             node_name(view, node),
         );
         dropped.extend(all.into_iter().flat_map(|(_, words)| words));
-        merged.push(format!("{apps} went on from copies, which may lack the last writes on {node}. That machine has kept those in snapshots: see shoal snapshot ls"));
+        merged.push(format!("{node} has kept the writes that {apps} may have lost in a restore. They are in these apps' snapshots: see shoal snapshot ls. This note ends after a day"));
     }
     let is_up =
-        |node: &&NodeId| (view.nodes.get(node)).is_some_and(|one| one.status == NodeStatus::Ready);
-    let returned = told.machines.iter().filter(is_up);
+        |node: &NodeId| (view.nodes.get(node)).is_some_and(|one| one.status == NodeStatus::Ready);
+    let returned = told.machines.iter().filter(|(node, _)| is_up(node));
     view.warnings
         .iter()
         .filter(|words| !dropped.contains(*words))
         .cloned()
         .chain(merged)
         .chain(countdowns(view, overview, now))
-        .chain(returned.filter_map(|node| move_back(view, *node)))
+        .chain(returned.filter_map(|(node, were_back)| move_back(view, *node, were_back)))
         .collect()
 }
 

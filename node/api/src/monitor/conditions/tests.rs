@@ -6,11 +6,12 @@ use shoal_api_types::protection::DataState;
 use shoal_samples as samples;
 use shoal_scheduler::{
     condition::OpenAlarms,
+    placement::PendingSlot,
     recovery::DataOverview,
     sites::{self, SiteState},
     spec::Extras,
-    task::{ServiceId, TaskReport, TaskState},
-    view::{ClusterView, JobView},
+    task::{ServiceId, Slot, TaskReport, TaskState},
+    view::{ClusterView, JobView, RestoreView},
 };
 
 use super::*;
@@ -63,6 +64,33 @@ fn broken_site() -> (ClusterView, Vec<SiteState>) {
     let view = samples::view("n", &[web]);
     let sites = sites::states(&view, &[].into(), Duration::ZERO);
     (view, sites)
+}
+
+#[test]
+fn the_reason_from_before_a_restore_raises_no_alarm() {
+    let (mut view, service, slot) = (broken_site().0, ServiceId(1), Slot::Number(1));
+    view.pending.push(PendingSlot {
+        service,
+        slot,
+        reason: "waits for its former home".to_owned(),
+    });
+    view.pending_since.insert((service, slot), Duration::ZERO);
+    assert_eq!(Watch::default().at(601, &view), [WEB]);
+    view.copies.push(CopiesView {
+        service,
+        slot,
+        home: None,
+        kept: Vec::new(),
+        set_aside: Vec::new(),
+        troubles: Vec::new(),
+        restore: Some(RestoreView {
+            taken_at: SECOND * 500,
+            restored_at: SECOND * 600,
+        }),
+    });
+    let mut watch = Watch::default();
+    assert!(!watch.at(601, &view).contains(&WEB));
+    assert!(watch.at(605, &view).contains(&WEB));
 }
 
 #[test]

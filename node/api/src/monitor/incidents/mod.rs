@@ -43,8 +43,8 @@ pub(crate) struct Told {
     pub(crate) shown: Alarms,
     /// The names of the slots whose troubles with copies follow from a story.
     pub(crate) covered: BTreeSet<String>,
-    /// The machines whose stories go on.
-    pub(crate) machines: BTreeSet<NodeId>,
+    /// The machines whose stories go on, each with the apps whose data has been on it since its return.
+    pub(crate) machines: BTreeMap<NodeId, BTreeSet<String>>,
 }
 
 #[derive(Default)]
@@ -96,7 +96,7 @@ impl Incidents {
                 )
             });
             told.sent.extend(recovery.clone());
-            told.machines.insert(*node);
+            told.machines.insert(*node, story.were_back.clone());
             if story.is_down {
                 // A machine of another zone may only be out of reach, which its alarm says.
                 let cause = alarms.get(&subject).cloned();

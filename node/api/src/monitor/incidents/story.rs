@@ -51,6 +51,8 @@ pub(super) struct Story {
     idle: BTreeSet<ServiceId>,
     /// The restored apps, each with its new machine and the seconds of writes that it may lack.
     restored: BTreeMap<String, (String, u64)>,
+    /// The apps whose data has been on the machine since its return.
+    pub(super) were_back: BTreeSet<String>,
     /// The services whose copies may have needed the machine.
     pub(super) copied: BTreeSet<ServiceId>,
     /// How it has ended for the apps, if any was to be restored.
@@ -107,6 +109,7 @@ impl Story {
             idle: BTreeSet::new(),
             expected: BTreeSet::new(),
             restored: BTreeMap::new(),
+            were_back: BTreeSet::new(),
             copied: facts.view.copies.iter().map(|one| one.service).collect(),
             recovery: None,
         }
@@ -180,6 +183,10 @@ impl Story {
         );
         self.expected.retain(|app| apps.contains_key(app));
         self.apps = apps;
+        let here = (facts.view.copies.iter())
+            .filter(|one| !is_down && one.home == Some(self.node) && one.restore.is_some());
+        let here = here.filter_map(|one| facts.view.app_of(one.service));
+        self.were_back.extend(here.map(str::to_owned));
         self.restored.retain(|app, _| self.apps.contains_key(app));
         if is_down
             && facts
@@ -325,21 +332,17 @@ impl Story {
     fn losses(&self) -> Vec<String> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (app, (node, lost)) in &self.restored {
-            groups
-                .entry(*lost > 0)
-                .or_default()
-                .push((app.as_str(), node.as_str(), *lost));
+            let group = groups.entry((*lost == 0, node)).or_default();
+            group.push((app.as_str(), *lost));
         }
-        let sentences = groups.into_values().rev().map(|group| {
-            let loss = match group.iter().map(|one| one.2).max() {
+        let sentences = groups.into_iter().map(|((_, node), group)| {
+            let loss = match group.iter().map(|one| one.1).max() {
                 None | Some(0) => "with all writes".to_owned(),
                 Some(seconds) => format!("losing at most {} of writes", bound(seconds)),
             };
-            let nodes =
-                Vec::from_iter(BTreeSet::from_iter(group.iter().map(|one| one.1))).join(" and ");
             let verb = if group.len() == 1 { "was" } else { "were" };
             format!(
-                "{} {verb} restored on {nodes}, {loss}",
+                "{} {verb} restored on {node}, {loss}",
                 listed(group.iter().map(|one| one.0))
             )
         });

@@ -247,11 +247,28 @@ fn the_move_back_to_its_folders_is_announced_until_an_app_is_back() {
     home.after(1);
     let back = home.messages.last().unwrap();
     assert!(back.ends_with(": wiki"), "{back}");
-    home.view.copies[0].home = Some(node(2).id);
-    assert_eq!(
-        crate::monitor::all_clear::move_back(&home.view, node(2).id),
-        None
-    );
+    // It moves back, and its owner then moves it away.
+    for (number, is_announced) in [(3, true), (2, false), (1, false)] {
+        home.view.copies[0].home = Some(node(number).id);
+        home.after(1);
+        let were_back = &home.told.machines[&node(2).id];
+        let words = crate::monitor::all_clear::move_back(&home.view, node(2).id, were_back);
+        assert_eq!(words.is_some(), is_announced, "{number}");
+    }
+}
+
+#[test]
+fn each_restored_app_is_named_with_its_own_machine() {
+    let mut home = Home::new();
+    home.set_power(false);
+    home.after(0);
+    home.restore(11, true);
+    home.restore(12, true);
+    home.view.copies[2].home = Some(node(1).id);
+    let lines = home.after(1).concat();
+    for words in ["a11 was restored on m3", "a12 was restored on m1"] {
+        assert!(lines.contains(words), "{lines}");
+    }
 }
 
 #[test]

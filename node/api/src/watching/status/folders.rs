@@ -34,7 +34,7 @@ pub(super) fn add_warnings(status: &mut Status, view: &ClusterView, apps: &Apps<
             // After a failure, the data returns by itself.
             status
                 .warnings
-                .extend((!told.machines.contains(&id)).then_some(words));
+                .extend((!told.machines.contains_key(&id)).then_some(words));
         }
         for app in &mut status.apps {
             for (

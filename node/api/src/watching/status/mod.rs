@@ -80,7 +80,7 @@ pub(crate) async fn get(
             .machines
             .iter()
             .filter_map(|id| view.nodes.get(id)))
-        .filter(|node| node.status == NodeStatus::Down && !told.machines.contains(&node.id));
+        .filter(|node| node.status == NodeStatus::Down && !told.machines.contains_key(&node.id));
         (status.warnings).extend(rebooting.map(|node| format!("{} is rebooting", node.hostname)));
         let has_address = view
             .nodes
