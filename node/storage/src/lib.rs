@@ -47,6 +47,7 @@ mod standbys;
 mod stop_order;
 pub mod store;
 mod survey;
+mod turns;
 mod upkeep;
 pub mod vault;
 mod watching;
@@ -89,7 +90,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use self::{sending::Copied, serving::Turns, wire::Request};
+use self::{sending::Copied, turns::Turns, wire::Request};
 use crate::{calls::Calls, images::ImageServer, vault::Vault};
 
 /// The maximum number of findings that wait for the peer.

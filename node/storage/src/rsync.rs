@@ -263,7 +263,7 @@ fn failure(errors: &str, node: &str) -> CopyFailure {
             "greeting",
             "vanished",
         ];
-        words.iter().any(|words| line.contains(words))
+        line.is_empty() || words.iter().any(|words| line.contains(words))
     };
     match errors.lines().find(|line| !is_of_connection(line)) {
         Some(line) => CopyFailure::lasting(format!("rsync failed: {}", harmless(line))),

@@ -1,15 +1,11 @@
 //! Serves the requests of other nodes: takes their volumes, and answers questions about this machine's.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream, StreamHeader};
 use shoal_scheduler::volume::CopyFailure;
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
 
 use super::{
     LOCKED, Shared, Storage,
@@ -22,7 +18,7 @@ use super::{
     snapshots::{self, keeping, repairing},
     standbys::{self, history, promoting},
     survey,
-    wire::{self, Request},
+    wire::{self, Offered, Request},
 };
 
 /// The maximum number of requests of one other node that are served at a time. Each mount and each connection of restic
@@ -86,27 +82,6 @@ impl Storage {
             .threads
             .spawn(self.0.stop.clone().run_until_cancelled_owned(work));
         None
-    }
-}
-
-/// Lets each node write one thing at a time. A new request ends the one before, whose connection may be dead.
-#[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<NodeId, Turn>>);
-
-/// The token that ends a node's latest request, and the lock that its running request holds.
-type Turn = (CancellationToken, Arc<tokio::sync::Mutex<()>>);
-
-impl Turns {
-    /// Does the work when the earlier request of this node has ended. Gives it up when a later one arrives.
-    async fn replace_earlier(&self, from: NodeId, work: impl Future<Output = ()>) {
-        let (own, lock) = {
-            let mut turns = locked(&self.0);
-            let (latest, lock) = turns.entry(from).or_default();
-            std::mem::take(latest).cancel();
-            (latest.clone(), lock.clone())
-        };
-        let _turn = lock.lock().await;
-        own.run_until_cancelled(work).await;
     }
 }
 
@@ -226,6 +201,10 @@ async fn dispatch(
     }
 }
 
+fn names(volumes: &[Offered]) -> BTreeSet<&str> {
+    volumes.iter().map(|one| one.volume.name.as_str()).collect()
+}
+
 async fn serve_move(
     shared: &Arc<Shared>,
     from: NodeId,
@@ -238,12 +217,19 @@ async fn serve_move(
         Request::Offer { volumes, services } => {
             let work =
                 async { wire::answer(send, &receiver.get_ready(&volumes, &services).await).await };
-            shared.turns.replace_earlier(from, work).await;
+            shared
+                .turns
+                .replace_earlier(from, names(&volumes), work)
+                .await;
         }
         Request::Write { volume } => {
             shared
                 .turns
-                .replace_earlier(from, receiver.write(&volume, send, recv))
+                .replace_earlier(
+                    from,
+                    [volume.as_str()].into(),
+                    receiver.write(&volume, send, recv),
+                )
                 .await
         }
         Request::Place { volumes } => {
@@ -254,7 +240,10 @@ async fn serve_move(
                     receiver.clean_up(&volumes).await;
                 }
             };
-            shared.turns.replace_earlier(from, work).await;
+            shared
+                .turns
+                .replace_earlier(from, names(&volumes), work)
+                .await;
         }
         Request::Promote {
             copy,
