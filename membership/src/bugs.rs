@@ -116,6 +116,12 @@ pub enum PlantedBug {
     LostTaskKeepsAlarm,
     /// The advice to recover an app lacks the option without which it is refused. Breaks: a remedy ends its condition.
     RemedyRefused,
+    /// What an app saves when it is taken down gets into no copy. Breaks: an orderly stop loses no write.
+    DownMakesNoRound,
+    /// If the target dies just after a move, a copy from before the move is restored. Breaks: a move loses no write.
+    MoveOutrunsCopies,
+    /// Files count as edited if they are newer than their mark, whatever the clock was then. Breaks: data returns to its folder.
+    MarkJudgedByClock,
 }
 
 #[cfg(feature = "bugs")]

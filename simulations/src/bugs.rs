@@ -183,6 +183,24 @@ pub const CATALOG: &[Entry] = &[
         what: "a frozen task thaws when its node meets the voters again, before it has the lease",
         rule: "no acknowledged data is dropped while a reachable machine has it",
     },
+    Entry {
+        bug: PlantedBug::DownMakesNoRound,
+        name: "down-makes-no-round",
+        what: "what an app saves when it is taken down gets into no copy",
+        rule: "an orderly stop loses no write",
+    },
+    Entry {
+        bug: PlantedBug::MoveOutrunsCopies,
+        name: "move-outruns-copies",
+        what: "if the target dies just after a move, a copy from before the move is restored",
+        rule: "a move loses no write",
+    },
+    Entry {
+        bug: PlantedBug::MarkJudgedByClock,
+        name: "mark-judged-by-clock",
+        what: "files that were set aside while the clock was behind count as edited",
+        rule: "data returns to its folder",
+    },
 ];
 
 /// Whether this build contains the bugs.

@@ -14,6 +14,7 @@ use shoal_scheduler::{
     lease::Granted,
     peer::{Config, Peer, Ticket, Timing},
     placement::{LoadCaps, PLACEMENT_VERSION, Planner},
+    recovery::{FileState, Holding, KeptRound},
     registry::Signed,
     spec::{ServiceSpec, zone},
     task::TaskId,
@@ -49,6 +50,12 @@ pub struct Machine {
     pub snapshots: BTreeMap<String, BTreeMap<String, Contents>>,
     /// The last snapshot with data that a restore has replaced.
     pub(crate) set_aside: Option<String>,
+    /// The newest round of each slot's data that it keeps, and the machine that has made it.
+    pub(crate) rounds: BTreeMap<String, (usize, KeptRound)>,
+    /// Whether rounds for it fail, although its disk works.
+    pub refuses_rounds: bool,
+    /// The volumes whose data has last arrived by a move.
+    pub(crate) moved_here: BTreeSet<String>,
     /// The work with snapshots that the agent does now, each with the data from when it began.
     pub(crate) snapshot_jobs: BTreeMap<Ticket, BTreeMap<String, Contents>>,
     /// The jobs for operations that are under way, each with the life of the agent that has begun it.
@@ -125,6 +132,44 @@ pub struct Contents {
     pub(crate) copy_of: Option<u64>,
     /// If it is such a copy: where it comes from.
     pub(crate) origin: Origin,
+    /// The state in which it was marked as a copy.
+    pub(crate) marked: FileState,
+    /// When it was last written to, in seconds of its machine's wall clock.
+    pub(crate) changed_at: u64,
+}
+
+impl Contents {
+    /// A copy that has just arrived on a machine.
+    pub(crate) fn arrived(writes: Vec<TaskId>, (data, origin): (u64, Origin), at: u64) -> Self {
+        Self {
+            writes,
+            copy_of: Some(data),
+            origin,
+            marked: FileState {
+                fingerprint: None,
+                at,
+            },
+            changed_at: at,
+        }
+    }
+
+    pub(crate) fn state(&self) -> FileState {
+        FileState {
+            fingerprint: Some(self.writes.len() as u64),
+            at: self.changed_at,
+        }
+    }
+
+    pub(crate) fn holding(&self) -> Holding {
+        let marked_as = match self.origin {
+            Origin::Left => Holding::Left,
+            Origin::Sent => Holding::Sent,
+            Origin::Saved => Holding::Saved,
+            Origin::Mirrored if self.copy_of.is_some() => return Holding::Saved,
+            Origin::Mirrored => Holding::Own,
+        };
+        Holding::of(self.copy_of.map(|_| (marked_as, self.marked)), self.state())
+    }
 }
 
 /// Where the copy in a volume comes from.
@@ -157,6 +202,9 @@ impl Machine {
             copying: None,
             snapshots: BTreeMap::new(),
             set_aside: None,
+            rounds: BTreeMap::new(),
+            refuses_rounds: false,
+            moved_here: BTreeSet::new(),
             snapshot_jobs: BTreeMap::new(),
             app_jobs: Vec::new(),
             helpers: BTreeMap::new(),
@@ -258,6 +306,8 @@ impl Machine {
         self.contents.clear();
         self.snapshots.clear();
         self.set_aside = None;
+        self.rounds.clear();
+        self.moved_here.clear();
         self.images.clear();
         (self.is_member, self.is_removed, self.is_condemned) = (false, false, false);
     }

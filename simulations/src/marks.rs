@@ -100,6 +100,8 @@ const SITUATIONS: &[&str] = &[
     "purge-ends-a-conflict",
     "decided-turn-meets-an-obstacle",
     "restorer-is-awaited",
+    "keeper-records-its-round",
+    "left-files-are-restored",
 ];
 
 /// The marks that a run has reached.

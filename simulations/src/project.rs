@@ -2,12 +2,13 @@
 //! depends on it. Each has a volume.
 
 use serde_json::{Value, json};
+use shoal_membership::NodeId;
 use shoal_scheduler::{
     app::{self, OperationKind, Part, Protection},
     order::{AppOptions, AppOrder, Command, Order},
     peer::Peer,
     recovery::{CopiedData, Recovery, Refusal},
-    spec::ServiceSpec,
+    spec::{Folder, ServiceSpec},
     task::Slot,
     view::ClusterView,
     volume::saved_volumes,
@@ -58,6 +59,23 @@ impl Project {
 
     /// `compose up -d --copies 2`, perhaps with `--copy-every`.
     pub fn up(self, peer: &mut Peer, release: u64, every: Option<&str>) -> Command {
+        self.deploy(peer, release, every, None)
+    }
+
+    /// The same for a project whose web server has a folder on the first machine.
+    pub fn up_with_folder(self, peer: &mut Peer) -> Command {
+        let view = peer.view();
+        let first = view.nodes.values().find(|node| node.facts.hostname == "n1");
+        self.deploy(peer, 1, None, first.map(|node| node.id))
+    }
+
+    fn deploy(
+        self,
+        peer: &mut Peer,
+        release: u64,
+        every: Option<&str>,
+        owner: Option<NodeId>,
+    ) -> Command {
         let given = [("copies", "2"), (Protection::TOGETHER, "true")]
             .into_iter()
             .chain(Some("every").zip(every));
@@ -80,6 +98,7 @@ impl Project {
             .find(|one| app::name_of(&one.spec) == Some(self.0));
         let home = deployed
             .and_then(|one| one.spec.first_home())
+            .or(owner)
             .unwrap_or(view.this_node);
         let [db, mut web] = ["db", "web"].map(|name| {
 let name = format!("{}_{name}", self.0);
@@ -93,6 +112,17 @@ json!({
             })
 });
         web["Labels"][ServiceSpec::DEPENDS_LABEL] = json!("db:optional");
+        if let Some(owner) = owner {
+            let folder = Folder {
+                path: format!("/srv/{}/uploads", self.0),
+                node: owner.to_string(),
+                anchor: format!("{}{}_web", Folder::ANCHORS, self.0),
+                moves: true,
+            };
+            web["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Target"] = json!(folder.anchor);
+            web["Labels"][ServiceSpec::EXTRAS_LABEL] =
+                json!(json!({"Folders": [folder]}).to_string());
+        }
         let mut options = AppOptions::default();
         options.protection = Some(wish);
         self.order(vec![put(&view, &db), put(&view, &web)], options)

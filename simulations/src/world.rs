@@ -3,6 +3,7 @@
 mod app_jobs;
 mod effects;
 mod fences;
+mod folders;
 pub(crate) mod hacked;
 mod joining;
 mod memory;

@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 /// For each bug, the first seed to try. This seed or one of the next finds the bug.
-const SEEDS: [(PlantedBug, u64); 26] = [
+const SEEDS: [(PlantedBug, u64); 29] = [
     (PlantedBug::IncarnationNotPersisted, 0),
     (PlantedBug::DotsReused, 2),
     (PlantedBug::TombstoneDroppedEarly, 16),
@@ -37,6 +37,9 @@ const SEEDS: [(PlantedBug, u64); 26] = [
     (PlantedBug::RemedyRefused, 0),
     (PlantedBug::StaleReplicaTakesOver, 105),
     (PlantedBug::ThawsTooEarly, 0),
+    (PlantedBug::DownMakesNoRound, 11),
+    (PlantedBug::MoveOutrunsCopies, 11),
+    (PlantedBug::MarkJudgedByClock, 11),
 ];
 /// The number of seeds that are tried for each bug.
 const TRIED: u64 = 10;
@@ -65,6 +68,9 @@ fn every_known_bug_is_found_by_its_rule() {
             ),
             PlantedBug::SuspectAskedDirectlyOnly => ("", Feature::STATELESS),
             PlantedBug::LostTaskKeepsAlarm => ("", &[Feature::Drills, Feature::Singletons][..]),
+            PlantedBug::DownMakesNoRound
+            | PlantedBug::MoveOutrunsCopies
+            | PlantedBug::MarkJudgedByClock => ("", &[Feature::DataLife][..]),
             PlantedBug::RemedyRefused => ("", &[Feature::Projects][..]),
             PlantedBug::ThawsTooEarly => ("", &[Feature::Copies, Feature::Breaks][..]),
             PlantedBug::WaitCountsAlone => (

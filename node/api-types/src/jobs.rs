@@ -99,6 +99,60 @@ pub struct Schedule {
     pub sealing_key: Option<[u8; 32]>,
 }
 
+/// A [`Schedule`] with further options. Its JSON is also that of a `Schedule`, and the other way round.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[doc(hidden)]
+pub struct FullSchedule {
+    #[serde(flatten)]
+    pub base: Schedule,
+    /// The local time of day at which backups begin, in seconds since midnight.
+    #[serde(default)]
+    pub at: Option<u32>,
+    /// If this is set, `keep` is so large that an older version deletes nothing.
+    #[serde(default)]
+    pub retention: Option<Retention>,
+    /// Another repository that gets a backup each time, and its id.
+    #[serde(default)]
+    pub second: Option<(Repository, String)>,
+}
+
+/// How many complete backups are kept: the last ones, and the last one of so many days, weeks and months that have one.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[doc(hidden)]
+pub struct Retention {
+    pub last: usize,
+    pub daily: usize,
+    pub weekly: usize,
+    pub monthly: usize,
+}
+
+impl std::ops::Deref for FullSchedule {
+    type Target = Schedule;
+
+    fn deref(&self) -> &Schedule {
+        &self.base
+    }
+}
+
+impl FullSchedule {
+    pub fn retention(&self) -> Retention {
+        self.retention.unwrap_or(Retention {
+            last: self.keep,
+            ..Retention::default()
+        })
+    }
+
+    /// Each with its id.
+    pub fn repositories(&self) -> impl Iterator<Item = (&Repository, &str)> {
+        let second = self.second.iter().map(|(one, id)| (one, id.as_str()));
+        [(&self.repository, self.repository_id.as_str())]
+            .into_iter()
+            .chain(second)
+    }
+}
+
 /// A snapshot on a machine.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -55,7 +55,7 @@ pub(crate) async fn run(session: &mut Session, args: &RebalanceArgs) -> Result<(
 }
 
 fn tables(plan: &Rebalance) -> String {
-    let mut moves = vec!["APP\tMEMORY\tFROM\tTO\tFOLDERS THAT BECOME OUTDATED".to_owned()];
+    let mut moves = vec!["APP\tMEMORY\tFROM\tTO\tFOLDERS THAT BECOME READ-ONLY".to_owned()];
     moves.extend(plan.moves.iter().map(|one| {
         [
             &one.app,

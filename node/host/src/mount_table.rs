@@ -54,8 +54,9 @@ impl MountTable {
     }
 }
 
-/// The kernel writes blanks and backslashes as a backslash and three octal digits.
-fn unescaped(field: &[u8]) -> PathBuf {
+/// A path in the kernel's tables, which have blanks and backslashes as a backslash and three octal digits.
+#[must_use]
+pub fn unescaped(field: &[u8]) -> PathBuf {
     let mut parts = field.split(|byte| *byte == b'\\');
     let mut bytes = parts.next().unwrap_or_default().to_vec();
     for part in parts {

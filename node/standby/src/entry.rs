@@ -42,7 +42,8 @@ pub(crate) struct Entry {
 
 impl Entry {
     /// Without attributes, and without the target of a symbolic link.
-    pub(crate) fn of(path: Vec<u8>, found: &Metadata) -> Self {
+    pub(crate) fn of(path: Vec<u8>, found: &Metadata, has_lasting_inode: bool) -> Self {
+        let inode = if has_lasting_inode { found.ino() } else { 0 };
         let times = [
             found.ctime(),
             found.ctime_nsec(),
@@ -62,10 +63,7 @@ impl Entry {
             size: if found.is_file() { found.len() } else { 0 },
             modified: (found.mtime(), found.mtime_nsec()),
             attributes: Vec::new(),
-            version: mix(
-                mix(0, [found.ino(), found.len()]),
-                times.map(|time| time as u64),
-            ),
+            version: mix(mix(0, [inode, found.len()]), times.map(|time| time as u64)),
             inode: found.ino() as u32,
         }
     }

@@ -87,6 +87,13 @@ impl Folder {
         }
     }
 
+    /// Whether a file keeps the number of its inode. FAT and exFAT give it a new one when it leaves the kernel's cache, and so may FUSE.
+    pub(crate) fn has_lasting_inodes(&self) -> bool {
+        const FAT_EXFAT_AND_FUSE: [i128; 3] = [0x4d44, 0x2011_bab0, 0x6573_5546];
+        !rustix::fs::fstatfs(&self.0)
+            .is_ok_and(|disk| FAT_EXFAT_AND_FUSE.contains(&disk.f_type.into()))
+    }
+
     pub(crate) fn join(&self, name: &[u8]) -> PathBuf {
         path_of(&self.0).join(OsStr::from_bytes(name))
     }
@@ -143,10 +150,10 @@ pub(crate) fn attributes(path: &Path) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let (mut names, mut value, mut all) =
         (vec![0_u8; BYTES_MAX], vec![0_u8; BYTES_MAX], Vec::new());
     let length = rustix::fs::llistxattr(path, &mut names[..])?;
-    // These belong to one machine's policy or file system.
+    // All others belong to one machine's policy or file system, such as `btrfs.compression`, or `$LXUID` on NTFS.
     let is_portable = |name: &&[u8]| {
-        !matches!(*name, b"" | b"security.selinux" | b"system.nfs4_acl")
-            && !name.starts_with(b"btrfs.")
+        let spaces: [&[u8]; 4] = [b"user.", b"trusted.", b"security.", b"system.posix_acl_"];
+        *name != b"security.selinux" && spaces.iter().any(|space| name.starts_with(space))
     };
     for name in names[..length].split(|byte| *byte == 0).filter(is_portable) {
         match rustix::fs::lgetxattr(path, name, &mut value[..]) {

@@ -57,6 +57,7 @@ pub struct Link {
     by_inode: Option<HashMap<u32, u64>>,
     /// What is cached of the open file. `None`: the keeper begins it anew.
     before: Option<Cached>,
+    bytes_told: u64,
 }
 
 impl Link {
@@ -76,6 +77,7 @@ impl Link {
             failure: None,
             by_inode: None,
             before: None,
+            bytes_told: 0,
         };
         let mut answer = link.ask(&Request::Hello(baseline.round));
         while let Some(Answer::Known(some)) = answer {
@@ -100,6 +102,12 @@ impl Link {
     #[must_use]
     pub const fn round(&self) -> Option<&Round> {
         self.round.as_ref()
+    }
+
+    /// The size of the changes so far.
+    #[must_use]
+    pub const fn bytes_told(&self) -> u64 {
+        self.bytes_told
     }
 
     /// Whether nothing has failed.
@@ -171,17 +179,13 @@ impl Link {
     }
 
     fn tell(&mut self, request: &Request) {
-        self.round = None;
+        let bytes = message::framed(request);
+        (self.round, self.bytes_told) = (None, self.bytes_told + bytes.len() as u64);
         match (&self.failure, &mut self.spool) {
             (Some(_), _) => {}
-            (_, Some(spool)) => {
-                self.failure = spool
-                    .write_all(&message::framed(request))
-                    .err()
-                    .map(Error::Io)
-            }
+            (_, Some(spool)) => self.failure = spool.write_all(&bytes).err().map(Error::Io),
             (_, None) => {
-                let sent = self.output.write_all(&message::framed(request));
+                let sent = self.output.write_all(&bytes);
                 self.check_sent(sent);
             }
         }

@@ -220,7 +220,9 @@ impl Session<'_> {
         if row.part <= self.applied {
             let found = Folder::open(&self.standby.files())?.metadata(path)?;
             found
-                .filter(|found| Entry::of(path.to_vec(), found).outline() == row.entry.outline())
+                .filter(|found| {
+                    Entry::of(path.to_vec(), found, true).outline() == row.entry.outline()
+                })
                 .ok_or(Error::Bad)?;
         }
         Ok(row)

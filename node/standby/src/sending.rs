@@ -241,7 +241,7 @@ impl Passing<'_> {
             let Some(file) = found.open()? else {
                 return Ok(Fate::Gone);
             };
-            let opened = Entry::of(Vec::new(), &file.metadata()?);
+            let opened = Entry::of(Vec::new(), &file.metadata()?, found.has_lasting_inode);
             if opened.version != own_version || !self.shows_next_change(&file, found) {
                 (found.entry.version, found.entry.size) = (UNCERTAIN, opened.size);
             }

@@ -38,6 +38,7 @@ pub(crate) struct Found<'a> {
     pub(crate) device: Option<u64>,
     /// Its device and inode, if it has several names.
     pub(crate) shared: Option<(u64, u64)>,
+    pub(crate) has_lasting_inode: bool,
     /// `None`: only the copy has this folder.
     at: Option<(&'a Folder, &'a [u8])>,
 }
@@ -45,14 +46,20 @@ pub(crate) struct Found<'a> {
 type Visit<'a> = &'a mut dyn FnMut(Found<'_>) -> Result<(), Error>;
 
 impl<'a> Found<'a> {
-    fn new(path: Vec<u8>, found: &Metadata, at: (&'a Folder, &'a [u8])) -> Self {
+    fn new(
+        path: Vec<u8>,
+        found: &Metadata,
+        at: (&'a Folder, &'a [u8]),
+        has_lasting_inode: bool,
+    ) -> Self {
         let names = if found.is_dir() {
             1
         } else {
             found.nlink().max(1)
         };
         Self {
-            entry: Entry::of(path, found),
+            entry: Entry::of(path, found, has_lasting_inode),
+            has_lasting_inode,
             changed_at: found.ctime(),
             device: Some(found.dev()),
             bytes: found.blocks() * 512 / names,
@@ -73,6 +80,7 @@ impl<'a> Found<'a> {
             device: None,
             bytes: 0,
             shared: None,
+            has_lasting_inode: true,
             at: None,
         }
     }
@@ -137,10 +145,20 @@ impl Volume {
                 real.file_name().unwrap_or_default().as_bytes(),
             );
             visit(Found::empty_folder(name.to_vec()))?;
-            return visit(Found::new(in_copy(SINGLE_FILE.as_bytes()), &found, at));
+            return visit(Found::new(
+                in_copy(SINGLE_FILE.as_bytes()),
+                &found,
+                at,
+                at.0.has_lasting_inodes(),
+            ));
         }
         let (top, mut open) = (Folder::open(&real)?, vec![Vec::new()]);
-        visit(Found::new(name.to_vec(), &found, (&top, b".")))?;
+        visit(Found::new(
+            name.to_vec(),
+            &found,
+            (&top, b"."),
+            top.has_lasting_inodes(),
+        ))?;
         while let Some(above) = open.pop() {
             let Some(folder) = top.folder(&above)? else {
                 continue;
@@ -151,12 +169,18 @@ impl Volume {
             });
             let mut listed: Vec<(Vec<u8>, fs::DirEntry)> = if_there(listed)?.unwrap_or_default();
             listed.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+            let has_lasting_inodes = folder.has_lasting_inodes();
             for (name, item) in listed {
                 let inside = [&above[..], &name].concat();
                 if self.hidden.contains(Path::new(OsStr::from_bytes(&inside))) {
                     visit(Found::empty_folder(in_copy(&inside)))?;
                 } else if let Some(found) = if_there(item.metadata())? {
-                    visit(Found::new(in_copy(&inside), &found, (&folder, &name)))?;
+                    visit(Found::new(
+                        in_copy(&inside),
+                        &found,
+                        (&folder, &name),
+                        has_lasting_inodes,
+                    ))?;
                     open.extend(found.is_dir().then(|| [&inside[..], b"/"].concat()));
                 }
             }

@@ -10,7 +10,9 @@ use shoal_scheduler::{view::NodeStatus, volume::CopyFailure};
 use super::{
     Shared, backups,
     copies::{self, kept, restoring},
-    disks, files, leaving, pinning, returning, snapshots,
+    disks, files,
+    folders::departures,
+    leaving, pinning, snapshots,
     snapshots::restic::Restic,
 };
 
@@ -44,7 +46,7 @@ pub(super) async fn run(job: Job, shared: &Shared) -> Result<Value, CopyFailure>
                 .values()
                 .all(|node| node.has_left || node.status == NodeStatus::Ready);
             for one in &volumes {
-                returning::note_arrival(shared, &one.volume.name, is_chosen).await;
+                departures::note_arrival(shared, &one.volume.name, is_chosen).await;
             }
             json!(replaced)
         }
@@ -138,7 +140,7 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             json!(found.is_none_or(|found| files::is_empty(&found.data).unwrap_or(false)))
         }
         DataJob::IsChosenHome { volume } => {
-            json!(returning::is_chosen(&shared.existing(&volume).await?.data))
+            json!(departures::is_chosen(&shared.existing(&volume).await?.data))
         }
         DataJob::AwaitEdit { secret } => json!(crate::edits::arrival(shared, &secret).await),
         DataJob::CheckMirror { volumes } => {

@@ -13,6 +13,7 @@ use shoal_api_types::jobs::LeavingService;
 use shoal_runtime::docker::{CopyMark, ImageName, LocalVolume};
 use shoal_scheduler::{
     order::Order,
+    recovery::Holding,
     spec::{Folder, ServiceSpec, namespace},
     task::ServiceId,
     volume::{CopyFailure, MovedVolume, name_on_engine},
@@ -81,12 +82,12 @@ pub(super) async fn expect(
         if files::is_empty(&found.data).map_err(failure)? || has_only_outdated_files(&found).await {
             continue;
         }
-        let usage = files::usage(&found.data, Duration::MAX)
+        let data = found.data.clone();
+        let holding = files::blocking(move || CopyMark::holding(&data, &data))
             .await
             .map_err(failure)?;
         let copy = CopyMark::of(&found.data).filter(|mark| {
-            mark.sent_by.as_deref().is_none_or(|sender| sender == from)
-                && CopyMark::is_newer_than(&found.data, usage.changed_at)
+            mark.sent_by.as_deref().is_none_or(|sender| sender == from) && holding != Holding::Own
         });
         if let Some(mark) = copy {
             *first_used_at = mark.first_used_at;

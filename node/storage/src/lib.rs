@@ -18,11 +18,11 @@ mod carrier;
 mod copies;
 mod disks;
 mod doing_jobs;
-mod drained;
 mod drills;
 mod edits;
 mod examining;
 mod files;
+mod folders;
 pub mod images;
 mod inquiries;
 mod leaving;
@@ -36,7 +36,6 @@ mod receiving;
 mod repository;
 mod requested_snapshots;
 mod reservation;
-mod returning;
 mod rsync;
 mod schedule;
 mod sending;
@@ -63,10 +62,10 @@ use std::{
 
 pub use app_jobs::AppJobs;
 pub use edits::EditedFiles;
+pub use folders::departures::apps_returning_to;
 pub use inquiries::Inquiry;
 pub use maintenance::{PackageError, week_time};
 pub use other_disk::keep_copies_in;
-pub use returning::apps_returning_to;
 pub(crate) use shoal_api_types::jobs::Job;
 use shoal_api_types::{
     jobs::DataJob,
@@ -90,7 +89,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use self::{sending::Copied, turns::Turns, wire::Request};
+use self::{sending::Copied, standbys::replacing, turns::Turns, wire::Request};
 use crate::{calls::Calls, images::ImageServer, vault::Vault};
 
 /// The maximum number of findings that wait for the peer.
@@ -161,6 +160,7 @@ struct Shared {
     /// Held during a drill.
     drilling: tokio::sync::Mutex<()>,
     standbys: standbys::Standbys,
+    quiet: copies::quiet::Quiet,
     /// For each slot and keeper: the id of the last snapshot, and the files that it has.
     stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
     /// For each repository on this node: how many snapshots were left when it was last tidied.
@@ -234,6 +234,7 @@ impl Storage {
             inquiries: Default::default(),
             drilling: Default::default(),
             standbys: Default::default(),
+            quiet: Default::default(),
             stored: Mutex::default(),
             lasting: Mutex::default(),
             reserved: Mutex::default(),
@@ -267,7 +268,8 @@ impl Storage {
                 backups::scheduled::run(&shared),
                 upkeep::run(&shared),
                 edits::publishing::run(&storage),
-                returning::run(&storage),
+                folders::run(&storage),
+                standbys::upkeep::tell_rounds(&shared),
                 watching::run(&shared),
                 measuring::run(&shared),
                 maintenance::run(&shared),
@@ -421,7 +423,7 @@ impl Storage {
                     is_saved: false,
                 };
                 let marked = match engine.volume(&volume.name).await {
-                    Ok(Some(found)) => files::blocking(move || mark.put(&found.data)).await.map_err(|error| error.to_string()),
+                    Ok(Some(found)) => files::blocking(move || replacing::mark_as_left(&found, &mark)).await.map_err(|error| error.to_string()),
                     Ok(None) => Ok(()),
                     Err(refusal) => Err(refusal.message),
                 };

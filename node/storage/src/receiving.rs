@@ -163,16 +163,18 @@ impl Receiver<'_> {
         if has_only_outdated_files(&existing).await {
             return Ok(Some(existing));
         }
-        let is_copy = CopyMark::of(&existing.data).is_some_and(|mark| {
-            let is_sender = mark
+        let (mark, data) = (
+            CopyMark::of(&existing.data).unwrap_or_default(),
+            existing.data.clone(),
+        );
+        let holding = files::blocking(move || CopyMark::holding(&data, &data)).await;
+        let holding = holding.map_err(|error| shared.file_failure(name, &error))?;
+        let is_same_data = mark.first_used_at == offered.volume.first_used_at;
+        match holding.yields_to_move(is_same_data)
+            && (is_same_data || mark.service == offered.volume.service)
+            && mark
                 .sent_by
-                .is_none_or(|sender| sender == self.from.to_string());
-            // A user's restore changes the age of the data, and a snapshot has these files.
-            let is_restored = mark.is_saved && mark.service == offered.volume.service;
-            is_sender && (is_restored || mark.first_used_at == offered.volume.first_used_at)
-        });
-        match is_copy
-            && CopyMark::is_newer_than(&existing.data, self.usage(&existing).await?.changed_at)
+                .is_none_or(|sender| sender == self.from.to_string())
         {
             true => Ok(Some(existing)),
             false => Err(CopyFailure::lasting(format!(
@@ -245,7 +247,7 @@ impl Receiver<'_> {
                 flush::surroundings(&real.data)
             });
             placed.await.map_err(failure)?;
-            crate::returning::note_arrival(shared, name, true).await;
+            crate::folders::departures::note_arrival(shared, name, true).await;
         }
         Ok(())
     }

@@ -26,11 +26,14 @@ use tokio::{
 use super::{carrier::Socket, wire::Call};
 
 /// Options with which the copy gets everything that the volume has.
-pub(super) const EXACT: [&str; 7] = [
+pub(super) const EXACT: [&str; 9] = [
     "--archive",
     "--hard-links",
     "--acls",
     "--xattrs",
+    // Other file systems don't take the attributes of NTFS. With any such rule, rsync no longer leaves out `system.*` by itself.
+    "--filter=-x $LX*",
+    "--filter=-x system.*",
     "--sparse",
     "--numeric-ids",
     // Compare times to the nanosecond.

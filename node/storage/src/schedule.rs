@@ -1,7 +1,6 @@
 //! The schedule of backups. It is a secret of the cluster, because it has the repository's password.
 
-pub(crate) use shoal_api_types::jobs::Schedule;
-use shoal_api_types::protection::schedule_secret;
+use shoal_api_types::{jobs::FullSchedule, protection::schedule_secret};
 use shoal_scheduler::{view::FileView, volume::CopyFailure};
 
 use super::Shared;
@@ -11,7 +10,7 @@ pub(super) fn missing() -> CopyFailure {
 }
 
 /// The schedule with its secret, if this node can open it.
-pub(super) fn current(shared: &Shared) -> Option<(FileView, Schedule)> {
+pub(super) fn current(shared: &Shared) -> Option<(FileView, FullSchedule)> {
     let secret = schedule_secret(&shared.view.borrow())?.clone();
     let schedule = serde_json::from_slice(&shared.vault.open_view(&secret).ok()?).ok()?;
     Some((secret, schedule))

@@ -147,6 +147,9 @@ async fn dispatch(
             rate,
         } => snapshots::serve(shared, &folder, &authorization, rate, send, recv).await,
         Request::Mount { volume } => sharing::serve(shared, from, &volume, send, recv).await,
+        Request::ShowFolder { volume } => {
+            crate::folders::showing::serve(shared, from, &volume, send, recv).await
+        }
         Request::Mirror { image } => mirrored::carrying::serve(shared, &image, send, recv).await,
         Request::FitsMirror { size } => {
             wire::answer(send, &mirrored::fitness::check_here(shared, size).await).await

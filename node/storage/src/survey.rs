@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use shoal_membership::NodeId;
+use shoal_scheduler::recovery::Holding;
+
+use crate::standbys::replacing;
 use shoal_runtime::docker::{CopyMark, EngineRefusal, LocalVolume};
 use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL};
 use tokio::{io::AsyncWriteExt, time::timeout};
@@ -137,8 +140,9 @@ pub(super) async fn here(
         // One large volume leaves time for the others.
         let limit = COUNTING_TIME_MAX.saturating_sub(started.elapsed()) / 2;
         let usage = files::usage(&volume.contents(), limit).await.ok();
-        let is_unchanged =
-            usage.is_none_or(|usage| CopyMark::is_newer_than(&volume.data, usage.changed_at));
+        let is_unchanged = usage.is_none()
+            || mark.is_none()
+            || !matches!(replacing::holding(&volume).await, Ok(Holding::Own));
         found.push(FoundVolume {
             service,
             bytes: usage.map(|usage| usage.bytes),

@@ -166,6 +166,8 @@ pub(super) enum Request {
     Origin { slot: String },
     /// Connect to the server of a shared volume. The answer is empty. The bytes of a session follow.
     Mount { volume: String },
+    /// Serve the files of a folder's anchor by SFTP, read-only. The answer is empty. The bytes of a session follow.
+    ShowFolder { volume: String },
     /// Connect to the helper with a replica of this image. The answer is empty. The bytes of a session follow.
     Mirror { image: String },
     /// Check that there could be a replica of so many bytes. The answer is empty.

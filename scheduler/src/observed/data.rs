@@ -54,9 +54,23 @@ pub(crate) struct GroupReport {
     pub(crate) slowed_to: Duration,
     /// Whether its tasks are frozen, because their lease has ended.
     pub(crate) is_frozen: bool,
+    /// From a node that has moved the data away: the version of the files that it still has, while no copy is newer.
+    pub(crate) left_behind: Option<LeftBehind>,
+    /// While rounds come more often than their records: the time of writes that the keepers lack at most. Otherwise 0.
+    pub(crate) copied_within: Duration,
 }
 
-numbered!(GroupReport { 1 sickness, 2 persistence, 3 is_unreadable, 4 last_copies, 5 failure, 6 slowed_to, 7 is_frozen });
+numbered!(GroupReport { 1 sickness, 2 persistence, 3 is_unreadable, 4 last_copies, 5 failure, 6 slowed_to, 7 is_frozen, 8 left_behind, 9 copied_within });
+
+/// The fields are those of a [`CopyRecord`](crate::volume::CopyRecord).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LeftBehind {
+    pub(crate) generation: u64,
+    pub(crate) number: u64,
+    pub(crate) taken_at: u64,
+}
+
+numbered!(LeftBehind { 1 generation, 2 number, 3 taken_at });
 
 /// The fields are those of a [`CopyRecord`](crate::volume::CopyRecord).
 #[derive(Clone, Debug, PartialEq, Eq)]

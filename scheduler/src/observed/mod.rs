@@ -11,7 +11,7 @@ mod signed;
 mod status;
 mod zone;
 
-pub(crate) use data::{DataReport, GroupReport, ImageReport, LastCopy, Persistence};
+pub(crate) use data::{DataReport, GroupReport, ImageReport, LastCopy, LeftBehind, Persistence};
 use imbl::OrdMap;
 use kept::Content;
 pub use kept::KeptRecord;

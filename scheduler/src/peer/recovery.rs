@@ -46,6 +46,12 @@ impl Peer {
                 let key = Key::system(kind::IMAGE_UPDATES, app);
                 self.out.record_fact(&self.known.desired, key, payload);
             }
+            // This comes with each round, but matters only once a home has failed.
+            Finding::Kept(..) if !self.running.copying.has_orphans() => {
+                return self.running.copying.note(finding);
+            }
+            // The result of the round follows.
+            Finding::Cost(..) => return self.running.copying.note(finding),
             Finding::Image(name, status) => self.running.mirroring.note(name, *status),
             other => self.running.copying.note(other),
         }

@@ -32,6 +32,49 @@ pub enum Finding {
     Gate(crate::maintenance::Gate),
     /// The state of the updates of the app with this name. The default removes it.
     Updates(String, Box<crate::app::Updates>),
+    /// A round of the data with this name has reached the standbys of all its keepers, at this cost. Only then may the next one come early.
+    #[doc(hidden)]
+    Cost(String, RoundCost),
+    /// This machine's standby of the data with this name has this round.
+    #[doc(hidden)]
+    Kept(String, KeptRound),
+    /// All data that has folders on this machine but another home, by its name. This replaces the last list.
+    #[doc(hidden)]
+    Departures(std::collections::BTreeMap<String, Departure>),
+}
+
+/// In place of a snapshot to restore: the files that a move has left on this machine.
+pub const LEFT_BEHIND: &str = "left-behind";
+
+/// What a round has cost, apart from its pause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoundCost {
+    /// The processor time on the home.
+    pub processor: Duration,
+    /// The most that a keeper has got.
+    pub bytes: u64,
+}
+
+/// The newest round of a standby.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeptRound {
+    /// The driver's name for it.
+    pub snapshot: String,
+    /// The names of the rounds from which it descends, its parent first.
+    pub ancestors: Vec<String>,
+    /// Wall time since 1970, for users.
+    pub taken_at: Duration,
+}
+
+/// How data has left its folders.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Departure {
+    /// A drain of this machine has sent it to its present home.
+    pub was_drained: bool,
+    /// A move has taken it from this machine, or a user has chosen its present home.
+    pub was_moved: bool,
+    /// This machine is filling its standby, or another program uses the folders.
+    pub is_busy: bool,
 }
 
 /// A disk to which tasks can't write.

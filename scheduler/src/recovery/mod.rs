@@ -11,6 +11,7 @@
 mod by_hand;
 mod drill;
 mod findings;
+mod holding;
 mod overview;
 mod remedy;
 #[cfg(test)]
@@ -22,7 +23,11 @@ use std::time::Duration;
 #[doc(hidden)]
 pub use by_hand::{Recovery, Refusal};
 pub use drill::{Drill, DrillSource};
+#[doc(hidden)]
+pub use findings::{Departure, KeptRound, LEFT_BEHIND, RoundCost};
 pub use findings::{DiskFault, Finding, OtherWriter};
+#[doc(hidden)]
+pub use holding::{FileState, Holding};
 pub use overview::{CopiedData, DataOverview, MirrorState, PlannedWork};
 #[doc(hidden)]
 pub use remedy::Remedy;

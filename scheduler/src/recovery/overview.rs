@@ -103,6 +103,9 @@ pub struct CopiedData {
     pub is_frozen: bool,
     /// The time between two copies, if long pauses have made it longer than its setting.
     pub slowed_to: Option<Duration>,
+    /// While rounds come more often than they are recorded: the time of writes that its newest copies lack at most.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_within: Option<Duration>,
     /// `None`: it is not mirrored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorState>,

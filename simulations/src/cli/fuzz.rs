@@ -61,6 +61,9 @@ pub(crate) struct FuzzArgs {
     /// Run only the clusters whose machines are upgraded or rebooted in turn
     #[arg(long, conflicts_with = "memory")]
     rounds: bool,
+    /// Run only the clusters whose app is taken down, moved, restored and returned to its folder
+    #[arg(long, conflicts_with_all = ["memory", "rounds"])]
+    data: bool,
     /// Put a known bug back, and stop when a seed has found it (see shoal-sim bugs)
     #[arg(long, value_name = "NAME", value_parser = super::bugs::parse)]
     bug: Option<PlantedBug>,
@@ -139,7 +142,8 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
             let mut features = Feature::drawn(&case);
             features.retain(|one| !args.memory || *one == Feature::Memory);
             features.retain(|one| !args.rounds || *one == Feature::Rounds);
-            if ((args.memory || args.rounds) && features.is_empty())
+            features.retain(|one| !args.data || *one == Feature::DataLife);
+            if ((args.memory || args.rounds || args.data) && features.is_empty())
                 || (args.zones && !features.contains(&Feature::Zones))
                 || (args.projects && !features.contains(&Feature::Projects))
                 || (args.mirrors && !features.contains(&Feature::Mirror))
@@ -171,6 +175,7 @@ pub(crate) fn run(args: &FuzzArgs) -> ExitCode {
                         || args.removals
                         || args.evictions
                         || args.memory
+                        || args.data
                         || args.rounds,
                 );
             }

@@ -57,6 +57,8 @@ pub enum Feature {
     Rounds,
     /// Nodes evict members that are silent for a minute.
     Evictions,
+    /// Another cluster follows, whose app is taken down, moved, restored and returned to its folder. Alone, this feature leaves out the first.
+    DataLife,
 }
 
 pub(super) type Features = BTreeSet<Feature>;
@@ -109,6 +111,7 @@ impl Feature {
         all.extend((!case.lies.is_any() && rng.random_bool(0.05)).then_some(Self::Memory));
         all.extend((!case.lies.is_any() && rng.random_bool(0.1)).then_some(Self::Rounds));
         all.extend((!case.lies.is_any() && rng.random_bool(0.1)).then_some(Self::Evictions));
+        all.extend((!case.lies.is_any() && rng.random_bool(0.1)).then_some(Self::DataLife));
         all
     }
 }

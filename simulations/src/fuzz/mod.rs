@@ -6,6 +6,7 @@
 //! gives the same run on every computer, byte for byte. A run that fails can be [shortened](minimise).
 
 mod apps;
+mod data_life;
 mod disputes;
 mod drills;
 mod faults;
@@ -184,7 +185,10 @@ pub struct Exploration {
 pub fn explore(case: &Case, features: &[Feature]) -> Exploration {
     let mut run = Run::new(case, features.iter().copied().collect());
     let phases = AssertUnwindSafe(|| {
-        if features != [Feature::Memory] && features != [Feature::Rounds] {
+        if !matches!(
+            features,
+            [Feature::Memory | Feature::Rounds | Feature::DataLife]
+        ) {
             run.begin()?;
             run.trouble()?;
             run.quiet()?;
@@ -194,6 +198,9 @@ pub fn explore(case: &Case, features: &[Feature]) -> Exploration {
         }
         if run.has(Feature::Projects) {
             remedies::run(case.seed)?;
+        }
+        if run.has(Feature::DataLife) {
+            data_life::run(case.seed)?;
         }
         match run.has(Feature::Rounds) {
             true => rounds::run(case.seed),

@@ -35,6 +35,7 @@ impl World {
         self.machines[index].is_removed = false;
         self.machines[index].start_agent(index, &birth, self.now);
         self.report_images(index, true);
+        self.report_rounds(index);
         self.carry_out(index);
         if self.machines[index].has_sick_disk {
             self.set_disk_sick(index, true);

@@ -2,17 +2,26 @@
 //!
 //! Like a copy, this work trusts the peer. A restore does not check whether the snapshot is the newest one.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     peer::{Input, Ticket},
+    recovery::{Finding, Holding, KeptRound, LEFT_BEHIND, RoundCost},
     spec::ServiceSpec,
     volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 
 use super::World;
 use crate::{Contents, audit::TakenCopy, event::EventKind, machine::Origin, runtime::between};
+
+/// That of an app with some megabytes of changing files.
+const COST: RoundCost = RoundCost {
+    processor: Duration::from_millis(50),
+    bytes: 1 << 20,
+};
+/// A standby remembers so many earlier rounds.
+const ANCESTORS_MAX: usize = 17;
 
 impl World {
     pub(super) fn begin_snapshot(&mut self, index: usize, ticket: Ticket, job: Box<SnapshotJob>) {
@@ -35,12 +44,57 @@ impl World {
             SnapshotWork::Take {
                 keeper, previous, ..
             } => self.take_snapshot(index, job, (keeper, previous.as_ref()), at_start),
+            SnapshotWork::Restore { snapshot, .. } if snapshot == LEFT_BEHIND => {
+                self.use_left_files(index, job)
+            }
             SnapshotWork::Restore { keeper, snapshot } => {
                 self.restore(index, job, keeper, snapshot)
             }
             SnapshotWork::SetAside => self.set_aside(index, job),
         };
+        if let (SnapshotWork::Take { .. }, Ok(_), Some(peer)) =
+            (&job.work, &result, &mut self.machines[index].peer)
+        {
+            peer.report_finding(Finding::Cost(job.slot.clone(), COST));
+        }
         self.input(index, Input::Snapshot { ticket, result });
+    }
+
+    /// Tells an agent which rounds its machine keeps.
+    pub(super) fn report_rounds(&mut self, index: usize) {
+        let machine = &mut self.machines[index];
+        let Some(peer) = machine.peer.as_mut().filter(|_| !machine.rounds.is_empty()) else {
+            return;
+        };
+        for (slot, (_, round)) in &machine.rounds {
+            peer.report_finding(Finding::Kept(slot.clone(), round.clone()));
+        }
+        self.schedule(Duration::ZERO, index, EventKind::Arrive(Input::Tick));
+    }
+
+    /// A real keeper refuses the rounds of a former home. Here, they only descend from nothing.
+    fn keep_round(&mut self, (maker, keeper): (usize, usize), slot: &str, snapshot: String) {
+        let taken_at = self.machines[maker].clock.at(self.now).wall;
+        let rounds = &mut self.machines[keeper].rounds;
+        let parent = rounds.remove(slot).filter(|(other, _)| *other == maker);
+        let ancestors = (parent.into_iter())
+            .flat_map(|(_, one)| [one.snapshot].into_iter().chain(one.ancestors));
+        let round = KeptRound {
+            snapshot,
+            ancestors: ancestors.take(ANCESTORS_MAX).collect(),
+            taken_at,
+        };
+        rounds.insert(slot.to_owned(), (maker, round));
+        self.report_rounds(keeper);
+    }
+
+    fn use_left_files(&mut self, index: usize, job: &SnapshotJob) -> SnapshotResult {
+        let data = self.contents_of(index, job);
+        if data.len() < job.volumes.len() || data.values().any(|one| one.holding() != Holding::Left)
+        {
+            return Err(CopyFailure::lasting("the files have changed".to_owned()));
+        }
+        Ok(self.machines[index].set_aside.clone())
     }
 
     pub(super) fn reach(&self, from: usize, node: &NodeId) -> Result<usize, CopyFailure> {
@@ -92,7 +146,13 @@ impl World {
         if previous.and_then(|name| self.machines[keeper].snapshots.get(name)) == Some(&data) {
             return Ok(None);
         }
+        if self.machines[keeper].refuses_rounds {
+            return Err(CopyFailure::interruption(
+                "it is still preparing its standby".to_owned(),
+            ));
+        }
         let name = self.store_snapshot(keeper, data)?;
+        self.keep_round((index, keeper), &job.slot, name.clone());
         let at = self.now();
         tracing::debug!(name, slot = job.slot, "a copy is stored");
         let copies = at_start.into_iter().map(|(volume, data)| TakenCopy {
@@ -109,13 +169,8 @@ impl World {
 
     fn set_aside(&mut self, index: usize, job: &SnapshotJob) -> SnapshotResult {
         let mut data = self.contents_of(index, job);
-        data.retain(
-            |_, contents| match contents.copy_of.map(|_| contents.origin) {
-                None | Some(Origin::Sent) => true,
-                Some(Origin::Left) => job.work != SnapshotWork::SetAside,
-                Some(Origin::Saved | Origin::Mirrored) => false,
-            },
-        );
+        let will_replace = job.work != SnapshotWork::SetAside;
+        data.retain(|_, contents| contents.holding().must_be_saved(will_replace));
         data.retain(|name, _| {
             self.machines[index]
                 .helpers
@@ -154,14 +209,12 @@ impl World {
         let mut data = data.ok_or_else(|| {
             CopyFailure::lasting("the snapshot is gone, or the disk is full".to_owned())
         })?;
-        let aside = self.set_aside(index, job)?;
+        let (aside, now) = (self.set_aside(index, job)?, self.wall_seconds(index));
         let machine = &mut self.machines[index];
         for volume in job.volumes.iter().map(|one| &one.volume) {
-            let contents = Contents {
-                copy_of: Some(volume.first_used_at),
-                origin: Origin::Saved,
-                ..data.remove(&volume.name).unwrap_or_default()
-            };
+            let writes = data.remove(&volume.name).unwrap_or_default().writes;
+            let contents = Contents::arrived(writes, (volume.first_used_at, Origin::Saved), now);
+            machine.moved_here.remove(&volume.name);
             let creator = ServiceSpec {
                 name: volume.service.clone(),
                 ..ServiceSpec::default()

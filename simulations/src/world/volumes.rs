@@ -4,6 +4,7 @@
 
 use shoal_scheduler::{
     peer::{Input, VolumeCopy},
+    recovery::FileState,
     task::TaskId,
     volume::{CopyFailure, CopyNews, MovedVolume},
 };
@@ -37,13 +38,18 @@ impl World {
             if !self.mirror_write(index, &mount.source, id) {
                 continue;
             }
+            let now = self.wall_seconds(index);
             let contents = self.machines[index]
                 .contents
                 .entry(mount.source.clone())
                 .or_default();
             contents.writes.push(id);
-            contents.copy_of = None;
+            (contents.copy_of, contents.changed_at) = (None, now);
         }
+    }
+
+    pub(super) fn wall_seconds(&self, index: usize) -> u64 {
+        self.machines[index].clock.at(self.now).wall.as_secs()
     }
 
     pub(super) fn begin_copy(&mut self, index: usize, copy: Box<VolumeCopy>) {
@@ -80,22 +86,22 @@ impl World {
                 return Err(CopyFailure::lasting(format!("volume {name} is missing")));
             };
             let creator = creator.clone();
-            let contents = Contents {
-                writes: contents.writes.clone(),
-                copy_of: Some(volume.first_used_at),
-                origin: Origin::Sent,
-            };
+            let contents = Contents::arrived(
+                contents.writes.clone(),
+                (volume.first_used_at, Origin::Sent),
+                self.wall_seconds(to),
+            );
             let target = &mut self.machines[to];
             if target.contents.get(name).is_some_and(|there| {
-                // A user's restore changes the age of the data, and a snapshot has saved files.
-                let is_saved = there.copy_of.is_some() && there.origin == Origin::Saved;
-                there.copy_of != contents.copy_of && there.origin != Origin::Mirrored && !is_saved
+                let is_same_data = there.copy_of == contents.copy_of;
+                there.origin != Origin::Mirrored && !there.holding().yields_to_move(is_same_data)
             }) {
                 return Err(CopyFailure::lasting(format!(
                     "volume {name} has other data"
                 )));
             }
             if copy.is_last {
+                target.moved_here.insert(name.clone());
                 target.volumes.insert(name.clone(), creator);
                 target.contents.insert(name.clone(), contents);
             }
@@ -108,9 +114,14 @@ impl World {
     }
 
     pub(super) fn mark_outdated(&mut self, index: usize, volumes: &[MovedVolume], origin: Origin) {
+        let at = self.wall_seconds(index);
         for volume in volumes {
             if let Some(contents) = self.machines[index].contents.get_mut(&volume.name) {
                 (contents.copy_of, contents.origin) = (Some(volume.first_used_at), origin);
+                contents.marked = FileState {
+                    at,
+                    ..contents.state()
+                };
             }
         }
     }

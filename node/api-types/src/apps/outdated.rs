@@ -1,4 +1,4 @@
-//! The note beside a folder whose data is on another machine. It is not inside, because it would change the files.
+//! The note beside a folder that has old files, because its data is on another machine. It is not inside, because it would change the files.
 
 use std::{
     fs::{self, File},
@@ -23,6 +23,12 @@ pub fn read(folder: &Path) -> Option<String> {
         .read_to_string(&mut text)
         .ok()?;
     Some(text)
+}
+
+/// Whether `down -v` has written the note. It then ends with a line of JSON, and stays until the next `up`.
+pub fn is_discarded(folder: &Path) -> bool {
+    let is_json = |line: &str| serde_json::from_str::<serde_json::Map<_, _>>(line).is_ok();
+    read(folder).is_some_and(|note| note.lines().last().is_some_and(is_json))
 }
 
 /// Writes the note, or removes it. It never writes through a link.

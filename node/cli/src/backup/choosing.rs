@@ -88,7 +88,7 @@ pub(super) async fn choose(
     Ok((found.id.clone(), contents))
 }
 
-/// Keeps only these services, the servers of their shared volumes, and the services that write to the same volumes.
+/// Keeps only these services or apps, the servers of their shared volumes, and the services that write to the same volumes.
 /// Without names, keeps all services except jobs that have no schedule and that no service waits for: they would run again.
 pub(super) fn select(
     session: &mut Session,
@@ -96,18 +96,25 @@ pub(super) fn select(
     names: &[String],
 ) -> Result<(), CliError> {
     let specs: Vec<ServiceSpec> = contents.services.iter().map(read).collect();
+    let is_service = |name: &str| specs.iter().any(|spec| spec.name == name);
+    let is_in_app =
+        |spec: &ServiceSpec, name: &str| spec.stack() == Some(name) && !is_service(name);
     if let Some(name) = names
         .iter()
-        .find(|name| specs.iter().all(|spec| spec.name != **name))
+        .find(|name| !is_service(name) && !specs.iter().any(|spec| is_in_app(spec, name)))
     {
         let all: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
         return Err(CliError::failed(harmless(&format!(
-            "the backup has no service {name}. It has: {}",
+            "the backup has no service {name}, and no such app. It has: {}",
             all.join(", ")
         ))));
     }
-    let mut wanted: BTreeSet<String> = names.iter().cloned().collect();
-    for spec in specs.iter().filter(|_| names.is_empty()) {
+    let mut wanted = BTreeSet::from_iter(names.iter().filter(|name| is_service(name)).cloned());
+    let is_covered = |spec: &&ServiceSpec| {
+        !names.contains(&spec.name)
+            && (names.is_empty() || names.iter().any(|name| is_in_app(spec, name)))
+    };
+    for spec in specs.iter().filter(is_covered) {
         let is_awaited = specs.iter().any(|other| {
             other.dependencies().iter().any(|one| {
                 one.find(other, |name| (name == spec.name).then_some(()))

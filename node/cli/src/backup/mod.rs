@@ -2,6 +2,7 @@
 
 mod choosing;
 mod objects;
+mod password;
 mod repository;
 mod restore;
 mod schedule;

@@ -9,7 +9,7 @@ use shoal_api_types::{
 };
 use shoal_client::error::CliError;
 
-use super::super::session::Session;
+use super::{super::session::Session, password::Password};
 
 /// Variables with these beginnings are passed on to restic. They have the keys for cloud storage.
 const PASSED_ON: [&str; 11] = [
@@ -55,12 +55,10 @@ pub(crate) struct RepositoryArgs {
 }
 
 impl RepositoryArgs {
-    fn password(&self) -> Result<String, CliError> {
+    fn password(&self) -> Result<Password, CliError> {
         let password = match &self.password_file {
-            Some(file) => String::from_utf8_lossy(&super::super::file::read(file)?)
-                .trim()
-                .to_owned(),
-            None => std::env::var("RESTIC_PASSWORD").unwrap_or_default(),
+            Some(file) => Password::of_file(&super::super::file::read(file)?),
+            None => Password::of_text(std::env::var("RESTIC_PASSWORD").unwrap_or_default()),
         };
         match password.is_empty() {
             true => Err(CliError::usage(
@@ -71,42 +69,48 @@ impl RepositoryArgs {
     }
 
     /// The repository, and the id of this machine's node.
-    pub(super) async fn read(&self, session: &Session) -> Result<(Repository, String), CliError> {
+    pub(super) async fn read(
+        &self,
+        session: &mut Session,
+    ) -> Result<(Repository, String), CliError> {
         let missing =
             || CliError::usage("name the repository with --repo, or set RESTIC_REPOSITORY");
         let (place, password) = (self.repo.as_deref().ok_or_else(missing)?, self.password()?);
         let info: Info = session.client.get("/info").await?;
         let node = info.swarm.node_id.clone();
-        let location = match place.split_once(':') {
-            Some((kind, _)) if kind != "local" && !kind.contains('/') => {
-                Location::Remote(place.to_owned())
-            }
-            _ => {
-                let path =
-                    std::path::absolute(Path::new(place.strip_prefix("local:").unwrap_or(place)));
-                let path =
-                    path.map_err(|error| CliError::usage(format!("--repo {place:?}: {error}")))?;
-                Location::OnNode {
-                    node: node.clone(),
-                    folder: Folder::Path(path),
-                }
-            }
-        };
-        let variables = std::env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        let variables = variables
-            .filter(|_| matches!(location, Location::Remote(_)))
-            .filter_map(passed_on)
-            .collect();
-        Ok((
-            Repository {
-                location,
-                password,
-                variables,
-            },
-            node,
-        ))
+        let repository = at(place, &node, String::new())?;
+        Ok((password.complete(session, repository).await?, node))
     }
+}
+
+/// The repository at a place that a user has named on the node with this id.
+pub(super) fn at(place: &str, node: &str, password: String) -> Result<Repository, CliError> {
+    let location = match place.split_once(':') {
+        Some((kind, _)) if kind != "local" && !kind.contains('/') => {
+            Location::Remote(place.to_owned())
+        }
+        _ => {
+            let path =
+                std::path::absolute(Path::new(place.strip_prefix("local:").unwrap_or(place)));
+            let path =
+                path.map_err(|error| CliError::usage(format!("--repo {place:?}: {error}")))?;
+            Location::OnNode {
+                node: node.to_owned(),
+                folder: Folder::Path(path),
+            }
+        }
+    };
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let variables = variables
+        .filter(|_| matches!(location, Location::Remote(_)))
+        .filter_map(passed_on)
+        .collect();
+    Ok(Repository {
+        location,
+        password,
+        variables,
+    })
 }
 
 /// A variable of the user as restic gets it, if it does.

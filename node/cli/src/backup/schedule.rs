@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use clap::Args;
 use serde_json::{Value, json};
 use shoal_api_types::{
-    jobs::{Job, RATE_LABEL, Schedule},
+    jobs::{FullSchedule, Job, RATE_LABEL, Retention, Schedule},
     objects::{File, FileContents, Info, spec},
     protection::LastBackup,
     repository::{Location, Repository},
@@ -28,6 +28,7 @@ use super::{
 
 /// The label of the secret that describes the schedule to people.
 const WORDS_LABEL: &str = "shoal.backups";
+const DAY: u64 = 86_400;
 const EVERY_MIN: Duration = Duration::from_secs(60);
 
 /// Options of `backup schedule`.
@@ -36,9 +37,24 @@ pub(crate) struct ScheduleArgs {
     /// Make a backup now, and then at this interval, such as 24h
     #[arg(long, value_parser = values::span, value_name = "TIME")]
     every: Option<Duration>,
-    /// How many scheduled backups to keep; older ones are deleted
+    /// Begin the later backups at this local time, such as 03:30
+    #[arg(long, requires = "every", value_name = "HH:MM", value_parser = time_of_day)]
+    at: Option<u32>,
+    /// How many of the last scheduled backups to keep; older ones are deleted
     #[arg(long, default_value_t = 14, requires = "every", value_parser = clap::value_parser!(u16).range(1..))]
     keep: u16,
+    /// Also keep the last backup of this many days
+    #[arg(long, requires = "every", value_name = "COUNT")]
+    keep_daily: Option<u16>,
+    /// Also keep the last backup of this many weeks
+    #[arg(long, requires = "every", value_name = "COUNT")]
+    keep_weekly: Option<u16>,
+    /// Also keep the last backup of this many months
+    #[arg(long, requires = "every", value_name = "COUNT")]
+    keep_monthly: Option<u16>,
+    /// Also make each backup in this repository, with the same password
+    #[arg(long, requires = "every", value_name = "REPO")]
+    second_repo: Option<String>,
     /// End the schedule; the backups stay
     #[arg(long, conflicts_with = "every")]
     off: bool,
@@ -46,6 +62,30 @@ pub(crate) struct ScheduleArgs {
     rate: super::zones::RateArgs,
     #[command(flatten)]
     repository: RepositoryArgs,
+}
+
+/// In seconds since midnight.
+fn time_of_day(text: &str) -> Result<u32, &'static str> {
+    let time =
+        jiff::civil::Time::strptime("%H:%M", text).map_err(|_| "write a time such as 03:30")?;
+    Ok(
+        u32::from(time.hour().unsigned_abs()) * 3_600
+            + u32::from(time.minute().unsigned_abs()) * 60,
+    )
+}
+
+impl ScheduleArgs {
+    /// `None`: only `--keep` counts.
+    fn retention(&self) -> Option<Retention> {
+        let counts = [self.keep_daily, self.keep_weekly, self.keep_monthly];
+        let [daily, weekly, monthly] = counts.map(|count| count.unwrap_or(0).into());
+        counts.iter().any(Option::is_some).then_some(Retention {
+            last: self.keep.into(),
+            daily,
+            weekly,
+            monthly,
+        })
+    }
 }
 
 pub(super) async fn run(session: &mut Session, args: &ScheduleArgs) -> Result<(), CliError> {
@@ -80,13 +120,32 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
     if every < EVERY_MIN {
         return Err(CliError::usage("--every must be at least 1m"));
     }
+    if args.at.is_some()
+        && !every.as_secs().is_multiple_of(DAY)
+        && !DAY.is_multiple_of(every.as_secs())
+    {
+        return Err(CliError::usage(
+            "with --at, --every must be whole days, or fit into a day, such as 24h or 6h",
+        ));
+    }
     let (repository, node) = args.repository.read(session).await?;
-    let schedule = Schedule {
-        repository,
-        every: every.as_secs(),
-        keep: args.keep.into(),
-        repository_id: String::new(),
-        sealing_key: None,
+    let second = (args.second_repo.as_ref())
+        .map(|place| super::repository::at(place, &node, repository.password.clone()));
+    let second = second.transpose()?;
+    if second
+        .as_ref()
+        .is_some_and(|second| second.location == repository.location)
+    {
+        return Err(CliError::usage("--second-repo must differ from --repo"));
+    }
+    let preparing = |repository| Job::PrepareSchedule {
+        schedule: Schedule {
+            repository,
+            every: every.as_secs(),
+            keep: args.retention().map_or(args.keep, |_| u16::MAX).into(),
+            repository_id: String::new(),
+            sealing_key: None,
+        },
     };
     // The order must be allowed before the repository changes.
     plan::check(
@@ -95,8 +154,22 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
     )
     .await?;
     // A wrong password should show now, and not in the log of tomorrow night.
-    let (schedule, is_new): (Schedule, bool) =
-        job(session, None, &Job::PrepareSchedule { schedule }).await?;
+    let (base, is_new): (Schedule, bool) = job(session, None, &preparing(repository)).await?;
+    let mut schedule = FullSchedule {
+        base,
+        at: args.at,
+        retention: args.retention(),
+        second: None,
+    };
+    if let Some(second) = second {
+        if schedule.sealing_key.is_some() {
+            return Err(CliError::failed(
+                "a locked cluster has only one repository for backups",
+            ));
+        }
+        let (second, _): (Schedule, bool) = job(session, None, &preparing(second)).await?;
+        schedule.second = Some((second.repository, second.repository_id));
+    }
     if is_new {
         session.out.note(NEW_REPOSITORY)?;
     }
@@ -131,11 +204,14 @@ pub(super) async fn restore(
     let schedule = BASE64
         .decode(&secret.data)
         .ok()
-        .and_then(|json| serde_json::from_slice::<Schedule>(&json).ok());
-    let schedule = match schedule {
-        Some(old) if Some(&old.repository_id) == id.as_ref() => Schedule {
-            repository: read.clone(),
-            sealing_key: None,
+        .and_then(|json| serde_json::from_slice::<FullSchedule>(&json).ok());
+    let mut schedule = match schedule {
+        Some(old) if Some(&old.repository_id) == id.as_ref() => FullSchedule {
+            base: Schedule {
+                repository: read.clone(),
+                sealing_key: None,
+                ..old.base
+            },
             ..old
         },
         Some(old) if matches!(old.repository.location, Location::Remote(_)) => old,
@@ -144,6 +220,14 @@ pub(super) async fn restore(
             return session.out.note(&format!("warning: set the schedule of backups again, on the machine with its folder. It was: {words}"));
         }
     };
+    if let Some((second, _)) = (schedule.second).take_if(|(one, id)| {
+        !matches!(one.location, Location::Remote(_)) || *id == schedule.base.repository_id
+    }) {
+        session.out.note(&harmless(&format!(
+            "warning: set the schedule again to use {}, too",
+            shown(&second.location)
+        )))?;
+    }
     let info: Info = session.client.get("/info").await?;
     let rate = secret
         .labels
@@ -155,7 +239,7 @@ pub(super) async fn restore(
 /// `node`: the id of the node that makes the backups.
 async fn store(
     session: &mut Session,
-    schedule: &Schedule,
+    schedule: &FullSchedule,
     node: String,
     rate: Option<u64>,
 ) -> Result<(), CliError> {
@@ -168,10 +252,24 @@ async fn store(
             )
         })
         .unwrap_or_default();
+    let hour = schedule
+        .at
+        .map(|at| format!(" at {:02}:{:02}", at / 3_600, at / 60 % 60));
+    let places = Vec::from_iter(schedule.repositories().map(|(one, _)| shown(&one.location)));
+    let Retention {
+        last,
+        daily,
+        weekly,
+        monthly,
+    } = schedule.retention();
+    let periods = [(daily, "daily"), (weekly, "weekly"), (monthly, "monthly")]
+        .into_iter()
+        .filter(|(count, _)| *count > 0);
     let words = format!(
-        "every {interval} to {}, keeping {}{limit}",
-        shown(&schedule.repository.location),
-        schedule.keep
+        "every {interval}{} to {}, keeping {last}{}{limit}",
+        hour.unwrap_or_default(),
+        places.join(" and "),
+        String::from_iter(periods.map(|(count, kind)| format!(" and {count} {kind}"))),
     );
     let name = format!("backup-schedule-{:x}", (session.now)().as_millisecond());
     let labels = [

@@ -29,7 +29,7 @@ pub(super) struct CopiesArgs {
     /// this until you give 0
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(..=8))]
     copies: Option<u8>,
-    /// The time between two copies [default: 1m, or longer if pauses would take over 1% of the time]
+    /// The time between two copies [default: as short as their cost allows, down to 5s]
     #[arg(long, value_name = "TIME")]
     copy_every: Option<String>,
     /// Restore a copy when the machine with the data has been gone for this long, or `never` [default: 1m, or never with fewer than three managers]

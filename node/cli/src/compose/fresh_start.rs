@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use nix::sys::statvfs::{FsFlags, statvfs};
 use shoal_api_types::{apps::outdated, jobs::DataJob, objects::Volume};
 use shoal_client::{error::CliError, query::Target};
 use shoal_compose::is_anonymous_volume;
@@ -111,12 +112,6 @@ pub(super) async fn delete_data(
         .filter_map(|(anchor, path)| Some((anchor, path, cluster.home_of(anchor)?)))
     {
         let node = cluster.name_of(home);
-        let discard = Discard {
-            volume: anchor.clone(),
-            node: home.to_owned(),
-            was_empty: !has_files(&path.to_string_lossy()),
-        };
-        let note = note_of_discard(path, anchor, &node, discard.was_empty);
         if names.contains(anchor)
             || job(
                 session,
@@ -135,11 +130,7 @@ pub(super) async fn delete_data(
             names.insert(anchor.clone());
         } else if cluster.is_local
             && path.exists()
-            && outdated::set(
-                path,
-                Some(&format!("{note}{}\n", serde_json::json!(discard))),
-            )
-            .is_ok()
+            && let Ok(note) = mark_discarded(path, anchor, (home, &node)).await
         {
             session.out.raw_note(format!("warning: {note}"))?;
         } else {
@@ -157,6 +148,34 @@ pub(super) async fn delete_data(
         folders.contains_key(volume) && cluster.home_of(volume) == Some(node)
     })
     .await
+}
+
+/// Writes the note, and returns its words. The agent then uncovers the folder. Until then, that shows the data, not its own files.
+async fn mark_discarded(
+    folder: &Path,
+    anchor: &str,
+    (home, home_name): (&str, &str),
+) -> std::io::Result<String> {
+    let write = |was_empty| {
+        let discard = serde_json::json!(Discard {
+            volume: anchor.to_owned(),
+            node: home.to_owned(),
+            was_empty,
+        });
+        let words = note_of_discard(folder, anchor, home_name, was_empty);
+        outdated::set(folder, Some(&format!("{words}{discard}\n"))).map(|()| words)
+    };
+    let cautious = write(true)?;
+    // For a moment, the mount with the live data only gives errors.
+    let is_uncovered =
+        || statvfs(folder).is_ok_and(|disk| !disk.flags().contains(FsFlags::ST_RDONLY));
+    for _ in 0..100 {
+        if is_uncovered() {
+            return write(!has_files(&folder.to_string_lossy()));
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    Ok(cautious)
 }
 
 /// Deletes the data of the folders that the user has deleted after `down -v`.

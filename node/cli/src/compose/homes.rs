@@ -321,7 +321,7 @@ async fn check_current(
         for name in found.volumes.iter().map(|one| one.name.as_str()) {
             if let Some(home) = cluster.home_of(name).filter(|home| *home != cluster.me) {
                 return Err(CliError::failed(format!(
-                    "{path} is outdated: the current data is in volume {name} on {}. Start that project and bring the data back, or delete the volume",
+                    "{path} belongs to another project, whose data is in volume {name} on {}. Start that project and bring the data back, or delete the volume",
                     cluster.name_of(home)
                 )));
             }

@@ -1,6 +1,7 @@
 //! `shoal volume`: manages local volumes, which bind a slot to the node that has its data.
 
 mod accept;
+mod app_move;
 mod list;
 pub(crate) mod moving;
 
@@ -25,9 +26,9 @@ pub(crate) enum VolumeCommand {
         #[command(flatten)]
         zone: ZoneArgs,
     },
-    /// Move a slot to another node, with its data
+    /// Move an app or a slot to another node, with its data
     #[command(visible_alias = "mv")]
-    Move(moving::MoveArgs),
+    Move(moving::CommandArgs),
     /// Let a slot start on another node without its data, if the node with its local volume is gone
     Release(ReleaseArgs),
     /// Let a slot run on a node with the local volume that was left there

@@ -1,13 +1,14 @@
-//! `shoal volume move`: moves a slot to another node with its data, and shows the progress.
+//! `shoal volume move`: moves an app or a slot to another node with its data, and shows the progress.
 
 use std::time::Duration;
 
 use clap::Args;
-use shoal_api_types::objects::{MoveEstimate, Node, Service, SlotData};
+use shoal_api_types::objects::{MoveEstimate, Node, Service, SlotData, Volume};
 use shoal_client::{error::CliError, query::Target};
 use shoal_options::{size, values::WriteArgs};
 use tokio::time::Instant;
 
+use super::app_move;
 use crate::{
     format::{human, words::harmless},
     session::Session,
@@ -24,15 +25,19 @@ const START_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// Options of `volume move`.
 #[derive(Args, Debug)]
-pub(crate) struct MoveArgs {
-    /// Name or id of the service
-    service: String,
-    /// Number of the slot, from 1
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    slot: u64,
-    /// Name or id of the node that gets the data
-    #[arg(required_unless_present = "cancel")]
-    node: Option<String>,
+pub(crate) struct CommandArgs {
+    /// Name of the app, or name or id of a service
+    #[arg(value_name = "APP|SERVICE")]
+    name: String,
+    /// Name or id of the node that gets the data. To move only one slot of a service, put its number before the node
+    #[arg(value_name = "[SLOT] NODE", num_args = 1..=2, required_unless_present = "cancel")]
+    place: Vec<String>,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Args, Clone, Debug, Default)]
+struct Options {
     /// Only show how much data would move, and how long that would take
     #[arg(long)]
     plan: bool,
@@ -40,10 +45,10 @@ pub(crate) struct MoveArgs {
     #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     limit: Option<u64>,
     /// Cancel a move that is under way; the task runs on where it is
-    #[arg(long, conflicts_with_all = ["node", "plan", "limit"])]
+    #[arg(long, conflicts_with_all = ["plan", "limit"])]
     cancel: bool,
     /// With --cancel: the zone of the move, for a service that runs in each zone
-    #[arg(long, requires = "cancel", conflicts_with = "node", value_parser = shoal_scheduler::spec::zone::parse)]
+    #[arg(long, requires = "cancel", value_parser = shoal_scheduler::spec::zone::parse)]
     zone: Option<String>,
     /// Don't wait until the data has moved
     #[arg(short, long)]
@@ -52,18 +57,22 @@ pub(crate) struct MoveArgs {
     write: WriteArgs,
 }
 
+/// The move of one slot.
+pub(crate) struct MoveArgs {
+    service: String,
+    slot: u64,
+    options: Options,
+}
+
 impl MoveArgs {
     pub(crate) fn new(service: &str, slot: u64, write: WriteArgs) -> Self {
         Self {
             service: service.to_owned(),
             slot,
-            node: None,
-            plan: false,
-            limit: None,
-            cancel: false,
-            zone: None,
-            detach: false,
-            write,
+            options: Options {
+                write,
+                ..Options::default()
+            },
         }
     }
 
@@ -71,21 +80,77 @@ impl MoveArgs {
         Target::new(path)
             .with("service", &self.service)
             .with("slot", self.slot)
-            .maybe("zone", self.zone.as_ref())
+            .maybe("zone", self.options.zone.as_ref())
     }
 }
 
-pub(super) async fn run(session: &mut Session, args: &MoveArgs) -> Result<(), CliError> {
+pub(super) async fn run(session: &mut Session, args: &CommandArgs) -> Result<(), CliError> {
+    let (slot, node) = match (&args.place[..], args.options.cancel) {
+        ([], true) => (None, None),
+        ([slot], true) => (Some(slot), None),
+        ([node], false) => (None, Some(node.as_str())),
+        ([slot, node], false) => (Some(slot), Some(node.as_str())),
+        _ => return Err(CliError::usage("--cancel takes no node")),
+    };
+    let of_slot = |(service, slot)| MoveArgs {
+        service,
+        slot,
+        options: args.options.clone(),
+    };
+    if let Some(slot) = slot {
+        let slot = slot.parse().ok().filter(|number| *number > 0);
+        let slot = slot.ok_or_else(|| CliError::usage("the slot must be a number, from 1"))?;
+        return run_one(session, &of_slot((args.name.clone(), slot)), node).await;
+    }
+    let to: Option<Node> = match node {
+        Some(node) => Some(
+            session
+                .client
+                .get(Target::new("/nodes").segment(node))
+                .await?,
+        ),
+        None => None,
+    };
+    let is_wanted = |one: &Volume| {
+        to.as_ref()
+            .map_or(one.current_move.is_some(), |to| to.id != one.node_id)
+    };
+    let all = app_move::slots(session, &args.name, is_wanted).await?;
+    if all.is_empty() {
+        return Err(CliError::failed(harmless(&match node {
+            Some(node) => format!("{} has no data that is not on {node} already", args.name),
+            None => format!("no data of {} is moving", args.name),
+        })));
+    }
+    for (index, slot) in all.into_iter().enumerate() {
+        // It may have moved along with another one.
+        if index == 0
+            || app_move::slots(session, &args.name, is_wanted)
+                .await?
+                .contains(&slot)
+        {
+            run_one(session, &of_slot(slot), node).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Without a node, cancels the move.
+async fn run_one(
+    session: &mut Session,
+    args: &MoveArgs,
+    node: Option<&str>,
+) -> Result<(), CliError> {
     let name = format!("{}.{}", args.service, args.slot);
-    let Some(node) = &args.node else {
+    let Some(node) = node else {
         let answer = session
             .client
-            .delete(args.target(PATH).concern(args.write))
+            .delete(args.target(PATH).concern(args.options.write))
             .await?;
         session.out.line(&name)?;
         return session.warn(&answer);
     };
-    if args.plan {
+    if args.options.plan {
         return plan(session, args, node).await;
     }
     let to: Node = session
@@ -94,7 +159,7 @@ pub(super) async fn run(session: &mut Session, args: &MoveArgs) -> Result<(), Cl
         .await?;
     let order = order(session, args, node).await?;
     session.out.line(&name)?;
-    match args.detach {
+    match args.options.detach {
         true => Ok(()),
         false => finish(session, args, &order, &to).await,
     }
@@ -125,10 +190,10 @@ async fn order(session: &mut Session, args: &MoveArgs, node: &str) -> Result<Str
     let target = args
         .target(PATH)
         .with("node", node)
-        .maybe("rate", args.limit);
+        .maybe("rate", args.options.limit);
     let answer = session
         .client
-        .post(target.concern(args.write), None)
+        .post(target.concern(args.options.write), None)
         .await?;
     session.warn(&answer)?;
     answer.id()
@@ -217,6 +282,7 @@ async fn plan(session: &mut Session, args: &MoveArgs, node: &str) -> Result<(), 
     let plan: MoveEstimate = session.client.get(target).await?;
     let (bytes, measured) = (plan.bytes, plan.rate.max(1));
     let rate = args
+        .options
         .limit
         .filter(|limit| *limit > 0)
         .map_or(measured, |limit| limit.min(measured));

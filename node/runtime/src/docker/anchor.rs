@@ -14,7 +14,10 @@ use std::{
 use nix::sys::statvfs::{FsFlags, statvfs};
 use shoal_host::{flush, mount_table::MountTable};
 
-use super::inner_disks::{disks_inside, is_remote};
+use super::{
+    cover,
+    inner_disks::{disks_inside, is_remote},
+};
 
 /// If an anchor stands for a single file, the file has this name in the volume and in snapshots.
 pub const SINGLE_FILE: &str = ".shoal-file";
@@ -61,7 +64,7 @@ impl Anchor<'_> {
         };
         Some(beside(&folder, ARRIVED))
             .filter(|arrived| Anchor(arrived).has_data())
-            .unwrap_or(folder)
+            .unwrap_or_else(|| cover::below(folder))
     }
 
     /// The folder or the single file in the volume itself.
@@ -72,6 +75,12 @@ impl Anchor<'_> {
     /// Whether data has returned that is not in the folder's place yet.
     pub(super) fn has_arrived(&self, folder: &Path) -> bool {
         folder != self.0 && (self.has_data() || Anchor(&beside(folder, ARRIVED)).has_data())
+    }
+
+    /// Removes the cover of its folder, if that has one.
+    pub(super) fn uncover(&self) -> io::Result<()> {
+        self.folder()
+            .map_or(Ok(()), |folder| cover::remove(&folder))
     }
 
     /// Lets the anchor stand for nothing, so that snapshots don't read its folder.
@@ -107,6 +116,7 @@ impl Anchor<'_> {
     /// Puts data that has returned into the folder's place. Returns the new path of what it replaces, if that is kept. After a crash, the
     /// next call finishes the work. `in_use`: the paths that running containers have mounted.
     pub(super) fn settle(&self, folder: &Path, in_use: &[PathBuf]) -> io::Result<Option<PathBuf>> {
+        cover::remove(folder)?;
         let (arrived, spent) = (beside(folder, ARRIVED), beside(self.0, "spent"));
         let fixed = Fixed {
             mounts: MountTable::read()?,

@@ -14,6 +14,7 @@ use bollard::{
 use shoal_scheduler::spec::{Folder, ServiceSpec};
 
 use super::{
+    EngineClient, LocalVolume,
     anchor::{Anchor, EMPTY},
     error::EngineError,
     identity::Mismatch,
@@ -140,6 +141,42 @@ impl Watcher {
     }
 }
 
+impl EngineClient {
+    /// Puts the data that has returned in an anchor into the place of its folder. Otherwise, that waits for the start of a task.
+    ///
+    /// # Errors
+    /// If the engine does not answer, the folder's disk is missing, or a file can't be moved.
+    pub async fn settle_folder(&self, volume: LocalVolume) -> io::Result<()> {
+        let docker = self.now().ok_or(io::ErrorKind::NotConnected)?;
+        let in_use = bound_paths(&docker).await;
+        let in_use = in_use.map_err(|error| io::Error::other(error.message().to_owned()))?;
+        let settling = tokio::task::spawn_blocking(move || {
+            let _alone = SETTLING.lock().unwrap_or_else(PoisonError::into_inner);
+            let anchor = Anchor(&volume.data);
+            let Some(path) = anchor.folder().filter(|path| anchor.has_arrived(path)) else {
+                return Ok(());
+            };
+            anchor.uncover()?;
+            if let Some(mismatch @ Mismatch::Unmounted(_)) = anchor.mismatch(&path) {
+                return Err(io::Error::other(mismatch));
+            }
+            anchor.forget_identity()?;
+            settle(&anchor, &path, &in_use)?;
+            // This fails unless an empty folder has arrived.
+            let _ = fs::remove_file(path.join(EMPTY));
+            Ok(())
+        });
+        settling.await?
+    }
+}
+
+fn settle(anchor: &Anchor<'_>, path: &Path, in_use: &[PathBuf]) -> io::Result<()> {
+    if let Some(replaced) = anchor.settle(path, in_use)? {
+        tracing::info!(folder = %path.display(), kept_as = %replaced.display(), "data has returned to its folder: the edited files are kept");
+    }
+    Ok(())
+}
+
 /// The paths of this machine that running containers have mounted.
 async fn bound_paths(docker: &Docker) -> Result<Vec<PathBuf>, EngineError> {
     let all = docker
@@ -177,6 +214,7 @@ fn locate(
         };
     };
     let _alone = SETTLING.lock().unwrap_or_else(PoisonError::into_inner);
+    anchor.uncover()?;
     let (mismatch, is_protected) = (anchor.mismatch(&path), spec.protects(folder));
     if let Some(mismatch) = mismatch.as_ref().filter(|one| match one {
         Mismatch::Unmounted(_) => true,
@@ -195,9 +233,7 @@ fn locate(
         // Returning data replaces the folder, and not a link to it.
         let path = path.canonicalize().unwrap_or_else(|_| path.clone());
         anchor.point_to(&path)?;
-        if let Some(replaced) = anchor.settle(&path, in_use)? {
-            tracing::info!(folder = %path.display(), kept_as = %replaced.display(), "data has returned to its folder: the outdated files are kept");
-        }
+        settle(anchor, &path, in_use)?;
     }
     if is_own && !folder.moves {
         anchor.unlink()?;

@@ -14,7 +14,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use shoal_host::{mount_table::MountTable, replace::replace};
 
-use super::{anchor::Anchor, inner_disks::disks_inside};
+use super::{anchor::Anchor, cover, inner_disks::disks_inside};
 
 const NOTE: &str = "shoal-identity.json";
 /// The note of earlier versions. It exists if the folder itself was a mount point.
@@ -104,7 +104,8 @@ impl Anchor<'_> {
 
     /// `None`: the data is at this path, or nothing is known about it.
     pub(super) fn mismatch(&self, path: &Path) -> Option<Mismatch> {
-        let noted = self.identity(path)?;
+        // Only a folder without a mismatch gets a cover, which then holds it in place.
+        let noted = self.identity(path).filter(|_| !cover::has(path))?;
         // These looks also wake an automount.
         for inner in &noted.inner_disks {
             Anchor(&path.join(inner)).has_data();

@@ -97,6 +97,7 @@ impl LocalVolume {
     /// Mounts `source`. `folder`: the folder of this machine for which the volume must stand.
     pub fn mount_mirror(&self, source: &Path, folder: Option<&Path>) -> io::Result<()> {
         let anchor = Anchor(&self.data);
+        anchor.uncover()?;
         self.unmount_mirror()?;
         source.metadata()?;
         if let Some(folder) = folder {

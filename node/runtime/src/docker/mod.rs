@@ -15,6 +15,7 @@ mod config;
 mod container_addresses;
 mod containerd_store;
 mod copy_mark;
+pub mod cover;
 mod creating;
 mod credentials;
 mod ends;

@@ -9,10 +9,16 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use super::{LocalVolume, anchor::Anchor, copy_mark::CopyMark};
+use super::{
+    LocalVolume,
+    anchor::Anchor,
+    copy_mark::{self, CopyMark},
+};
 
 /// The time of this file is that at which the folder was marked as a copy. It has the folder's path.
 const NOTE: &str = "shoal-superseded";
+/// The fingerprint that the mark had. If there is one, it counts in place of that time.
+const FINGERPRINT: &str = "shoal-superseded-files";
 /// The time of this file is that at which a user has accepted other files.
 const ACCEPTED: &str = "shoal-accepted";
 
@@ -64,6 +70,11 @@ impl LocalVolume {
         let since = mirrored_at
             .or(marked_at.filter(|_| !was_mirrored))
             .filter(|at| Some(*at) > accepted_at && self.mismatch().is_none());
+        let [marked, noted] =
+            [copy_mark::FINGERPRINT, FINGERPRINT].map(|name| self.data.with_file_name(name));
+        let is_of_mark = since.is_some() && mirrored_at.is_none();
+        let fingerprint = fs::read(marked).ok().filter(|_| is_of_mark);
+        fs::write(noted, fingerprint.unwrap_or_default())?;
         fs::write(&note, folder.as_os_str().as_encoded_bytes())?;
         let file = File::open(note)?;
         file.set_modified(since.unwrap_or(UNIX_EPOCH))?;
@@ -86,7 +97,12 @@ impl Anchor<'_> {
         let since = time_of(note.clone()).filter(|_| {
             fs::read(&note).is_ok_and(|path| path == folder.as_os_str().as_encoded_bytes())
         });
+        let is_as_marked =
+            |since| match copy_mark::read_fingerprint(&self.0.with_file_name(FINGERPRINT)) {
+                Some(marked) => Ok(CopyMark::state_of(folder)?.fingerprint == Some(marked)),
+                None => is_unchanged(folder, since),
+            };
         fs::remove_file(note).is_ok()
-            && since.is_some_and(|since| is_unchanged(folder, since).unwrap_or(false))
+            && since.is_some_and(|since| is_as_marked(since).unwrap_or(false))
     }
 }

@@ -27,7 +27,7 @@ pub(super) const SUBCOMMAND: &str = "__mount";
 const FOLDER: &str = "/run/shoal-volumes";
 /// `allow_other` without `default_permissions`: the server creates all files as root, so the kernel would deny other
 /// users the access to their own new files. `dir_cache=no`: other machines' files appear at once.
-const OPTIONS: &str = "allow_other,reconnect,delay_connect,dir_cache=no,no_contain_symlinks";
+const OPTIONS: &str = "allow_other,reconnect,delay_connect,dir_cache=no";
 
 /// Only one thread at a time mounts or unmounts a volume.
 static CHANGING: Mutex<()> = Mutex::new(());
@@ -164,6 +164,24 @@ fn unmount(point: &Path) -> bool {
     fs::remove_dir(point).is_ok()
 }
 
+/// Completes options of sshfs. Newer versions refuse absolute symbolic links unless they are told otherwise, and older ones don't know
+/// that option. This blocks.
+///
+/// # Errors
+/// If sshfs is missing.
+pub fn with_all_links(options: &str) -> io::Result<String> {
+    let help = Command::new("sshfs")
+        .arg("--help")
+        .output()
+        .map_err(|_| io::Error::other("sshfs is missing. To install it: sudo apt install sshfs"))?;
+    Ok(
+        match String::from_utf8_lossy(&help.stdout).contains("contain_symlinks") {
+            true => format!("{options},no_contain_symlinks"),
+            false => options.to_owned(),
+        },
+    )
+}
+
 /// Replaces this process with sshfs, which mounts the volume and then goes on in the background.
 pub(super) fn become_sshfs() -> io::Result<()> {
     priority::lower();
@@ -176,15 +194,7 @@ pub(super) fn become_sshfs() -> io::Result<()> {
     // sshfs splits the command at spaces, and FUSE splits the options at commas.
     let program = super::program()?.display().to_string();
     let program = program.replace(' ', r"\\ ").replace(',', r"\,");
-    let help = Command::new("sshfs")
-        .arg("--help")
-        .output()
-        .map_err(|_| io::Error::other("sshfs is missing. To install it: sudo apt install sshfs"))?;
-    // Newer versions refuse absolute symbolic links unless they are told otherwise. Older ones don't know the option.
-    let options = match String::from_utf8_lossy(&help.stdout).contains("contain_symlinks") {
-        true => OPTIONS,
-        false => OPTIONS.trim_end_matches(",no_contain_symlinks"),
-    };
+    let options = with_all_links(OPTIONS)?;
     let mut command = Command::new("sshfs");
     command.arg("shoal:/data").arg(mounts.files(&volume));
     command.arg(format!(

@@ -35,7 +35,7 @@ const CHROOT: &str = "/volume";
 /// The path of this program in the container.
 const PROGRAM: &str = "/shoal";
 /// The folders of the machine with programs and libraries.
-const PROGRAMS: [&str; 6] = [
+pub const PROGRAMS: [&str; 6] = [
     "/usr/lib",
     "/usr/lib64",
     "/usr/libexec",
@@ -65,15 +65,23 @@ pub(crate) struct Needs {
 pub(crate) const CAPABILITIES: [&str; 5] =
     ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SYS_CHROOT"];
 
-/// `node`: the name of this node. The error is for users.
-pub(crate) fn needs(node: &str, mounts: &Mounts) -> Result<Needs, String> {
-    let exists = |path: &&str| Path::new(path).exists();
-    // Shoal's package only suggests this one, because it recommends an SSH server.
-    let sftp_server = SFTP_SERVERS.into_iter().find(exists).ok_or_else(|| {
+/// The path of `sftp-server`. `node`: the name of this node.
+///
+/// # Errors
+/// That it is missing, for users. Shoal's package only suggests it, because it recommends an SSH server.
+pub fn sftp_server(node: &str) -> Result<&'static str, String> {
+    let mut paths = SFTP_SERVERS.into_iter();
+    paths.find(|path| Path::new(path).exists()).ok_or_else(|| {
         format!(
             "{node} lacks sftp-server. To install it there: sudo apt install --no-install-recommends openssh-sftp-server"
         )
-    })?;
+    })
+}
+
+/// `node`: the name of this node. The error is for users.
+pub(crate) fn needs(node: &str, mounts: &Mounts) -> Result<Needs, String> {
+    let exists = |path: &&str| Path::new(path).exists();
+    let sftp_server = sftp_server(node)?;
     let program =
         super::program().map_err(|error| format!("{node} can't find Shoal's program: {error}"))?;
     let folders = PROGRAMS.into_iter().filter(exists);

@@ -1,8 +1,9 @@
 //! Which scheduled backups are deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::{SignedDuration, Timestamp, civil::Date, tz::TimeZone};
+use shoal_api_types::jobs::Retention;
 use shoal_scheduler::view::ClusterView;
 
 use super::{MACHINE_TAG, PARTLY_TAG, TAG, zones_of};
@@ -11,18 +12,20 @@ use crate::snapshots::restic::{HOST, Listed};
 /// A backup that has stored nothing for so long no longer runs. It may be one of another machine or cluster.
 const ABANDONED_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// The snapshots of the backups with this tag that can go. These stay: the last `keep` ones, the last `keep` complete ones, the
-/// same for each zone, and the last one of each removed machine. So does the one with the id `newest`, because clocks may be wrong.
+/// The snapshots of the backups with this tag that can go. These stay: the last ones, as many complete ones, the same for each zone, those of
+/// days, weeks and months in `zone`, and the last one of each removed machine. So does the one with the id `newest`, because clocks may be wrong.
 pub(super) fn outdated(
     listed: &[Listed],
     view: &ClusterView,
     tag: &str,
-    keep: usize,
+    (retention, zone): (Retention, &TimeZone),
     newest: &str,
 ) -> Vec<String> {
     let has = |one: &Listed, tag: &str| one.tags.iter().any(|it| it == tag);
     let backups = listed.iter().filter(|one| has(one, TAG) && has(one, tag));
     let last_ones = last_of_removed(backups.clone(), view);
+    let complete = backups.clone().filter(|one| has(one, "complete=true"));
+    let (keep, of_periods) = (retention.last, last_of_periods(complete, retention, zone));
     // For the whole cluster (`None`) and each zone: how many newer backups have any of its data, and how many have all.
     let mut counts = BTreeMap::<Option<&str>, (usize, usize)>::new();
     let old = backups.rev().filter(|one| {
@@ -34,8 +37,9 @@ pub(super) fn outdated(
             .map(|zone| (Some(zone), true))
             .chain(partly.map(|zone| (Some(zone), false)))
             .chain([(None, has(one, "complete=true"))]);
-        let mut is_kept =
-            one.short_id == newest || last_ones.iter().any(|(_, id)| *id == one.short_id);
+        let mut is_kept = one.short_id == newest
+            || of_periods.contains(one.short_id.as_str())
+            || last_ones.iter().any(|(_, id)| *id == one.short_id);
         for (scope, is_whole) in scopes {
             let (all, whole) = counts.entry(scope).or_default();
             is_kept |= (if is_whole { *whole } else { *all }) < keep.max(1);
@@ -54,6 +58,35 @@ pub(super) fn outdated(
             .is_some_and(|backup| old.contains(&backup))
     });
     snapshots.map(|one| one.short_id.clone()).collect()
+}
+
+/// The ids of the last backups of the latest days, weeks and months that have any, as with restic's `forget`. The oldest comes first in `backups`.
+fn last_of_periods<'a>(
+    backups: impl DoubleEndedIterator<Item = &'a Listed> + Clone,
+    retention: Retention,
+    zone: &TimeZone,
+) -> BTreeSet<&'a str> {
+    let periods = |date: Date| {
+        let week = date.iso_week_date();
+        [
+            (date.year(), date.day_of_year()),
+            (week.year(), week.week().into()),
+            (date.year(), date.month().into()),
+        ]
+    };
+    let dated = backups.rev().filter_map(|one| {
+        let date = zone.to_datetime(one.time.parse().ok()?).date();
+        Some((periods(date), one.short_id.as_str()))
+    });
+    let counts = [retention.daily, retention.weekly, retention.monthly];
+    let kept = counts.into_iter().enumerate().flat_map(|(kind, count)| {
+        let mut seen = BTreeSet::new();
+        let lasts = dated
+            .clone()
+            .filter(move |(periods, _)| seen.insert(periods[kind]));
+        lasts.map(|(_, id)| id).take(count)
+    });
+    kept.collect()
 }
 
 /// The backups that were interrupted long before this one: they have parts, but no description.
@@ -120,6 +153,58 @@ mod tests {
         })
     }
 
+    static UTC: TimeZone = TimeZone::UTC;
+
+    fn last(last: usize) -> (Retention, &'static TimeZone) {
+        let retention = Retention {
+            last,
+            ..Retention::default()
+        };
+        (retention, &UTC)
+    }
+
+    #[test]
+    fn the_last_complete_backup_of_each_day_week_and_month_stays() {
+        let times = [
+            "2026-11-30T01",
+            "2026-12-02T01",
+            "2026-12-27T01",
+            "2026-12-31T01",
+            "2027-01-03T01",
+            "2027-01-04T01",
+            "2027-01-04T13",
+            "2027-01-05T01",
+            "2027-01-05T13",
+        ];
+        let all = times.map(|time| Listed {
+            short_id: time.to_owned(),
+            time: format!("{time}:00:00Z"),
+            tags: [
+                TAG,
+                "own",
+                &format!("backup={time}"),
+                &format!("complete={}", time != "2027-01-04T13"),
+            ]
+            .map(str::to_owned)
+            .into(),
+            ..Listed::default()
+        });
+        let retention = Retention {
+            last: 1,
+            daily: 2,
+            weekly: 2,
+            monthly: 2,
+        };
+        let gone = outdated(
+            &all,
+            &samples::view("n", &[]),
+            "own",
+            (retention, &UTC),
+            times[8],
+        );
+        assert_eq!(gone, [0, 1, 2, 6, 7].map(|index| times[index]));
+    }
+
     #[test]
     fn only_scheduled_backups_before_the_last_complete_ones_are_deleted() {
         let listed = listed([
@@ -139,7 +224,7 @@ mod tests {
             ("new", "shoal-backup,own,backup=4,complete=true"),
         ]);
         assert_eq!(
-            outdated(&listed, &samples::view("n", &[]), "own", 2, "new"),
+            outdated(&listed, &samples::view("n", &[]), "own", last(2), "new"),
             ["volume", "old"]
         );
     }
@@ -161,7 +246,7 @@ mod tests {
             one.hostname = HOST.to_owned();
         }
         listed[0].hostname = "laptop".to_owned();
-        let gone = |keep| outdated(&listed, &samples::view("n", &[]), "own", keep, "new");
+        let gone = |keep| outdated(&listed, &samples::view("n", &[]), "own", last(keep), "new");
         assert_eq!(gone(1), ["abandoned", "old"]);
         assert!(gone(2).is_empty());
     }
@@ -180,9 +265,12 @@ mod tests {
             ("4", &tags[3]),
         ]);
         view.nodes.insert(new.id, new);
-        assert_eq!(outdated(&listed, &view, "own", 1, "4"), ["1", "3"]);
+        assert_eq!(outdated(&listed, &view, "own", last(1), "4"), ["1", "3"]);
         assert_eq!(last_of_removed(listed.iter(), &view), [("a", "2")]);
         view.nodes.insert(burnt.id, burnt);
-        assert_eq!(outdated(&listed, &view, "own", 1, "4"), ["1", "2", "3"]);
+        assert_eq!(
+            outdated(&listed, &view, "own", last(1), "4"),
+            ["1", "2", "3"]
+        );
     }
 }

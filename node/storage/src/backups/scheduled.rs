@@ -1,14 +1,15 @@
 //! Makes backups regularly, and deletes old ones.
 //!
 //! The node that the schedule names makes the backups. While
-//! that node is down, the leader does, unless the repository is a folder.
+//! that node is down, the leader does, unless a repository is a folder.
 
 use std::{io::Write, time::Duration};
 
+use jiff::{Timestamp, tz::TimeZone};
 use shoal_api_types::{
-    jobs::{RATE_LABEL, Schedule},
+    jobs::{FullSchedule, RATE_LABEL, Schedule},
     protection::{LastBackup, schedule_secret},
-    repository::Location,
+    repository::{Location, Repository},
 };
 use shoal_host::wall_time;
 use shoal_scheduler::{
@@ -20,6 +21,7 @@ use tokio::time::sleep;
 use super::{creating, secrets::Derived, volumes};
 use crate::{
     Shared,
+    maintenance::local_time::time_zone,
     schedule::{current, missing},
     snapshots::{
         checking,
@@ -33,6 +35,7 @@ use crate::{
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// If no backup could be made at all, the next attempt is at most this many seconds later.
 const AGAIN_AFTER: u64 = 1_800;
+const DAY: u64 = 86_400;
 /// A repository is read back in at most this many parts, one after each backup.
 const PARTS_MAX: u32 = 30;
 
@@ -87,10 +90,10 @@ async fn add_password(restic: Restic<'_>, password: &str) -> Result<(), CopyFail
 pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
     let view = shared.view.borrow().clone();
     let schedule = current(shared);
-    let is_scheduled = |repository: &shoal_api_types::repository::Repository| {
+    let is_scheduled = |repository: &Repository| {
         schedule
             .as_ref()
-            .is_some_and(|(_, one)| one.repository == *repository)
+            .is_some_and(|(_, one)| one.repositories().any(|(own, _)| own == repository))
     };
     match request {
         Request::BackUp {
@@ -123,7 +126,7 @@ pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
 }
 
 /// The schedule and the id of its secret, if this node has to follow it.
-fn own_schedule(shared: &Shared) -> Option<(String, Schedule)> {
+fn own_schedule(shared: &Shared) -> Option<(String, FullSchedule)> {
     let ((secret, schedule), view) = (current(shared)?, shared.view.borrow().clone());
     let node = secret.spec.labels.get(SCHEDULE_LABEL)?.parse().ok()?;
     let is_gone = view
@@ -132,7 +135,7 @@ fn own_schedule(shared: &Shared) -> Option<(String, Schedule)> {
         .is_none_or(|node| node.status == NodeStatus::Down || node.is_demoted);
     let is_deputy = is_gone
         && view.leader() == Some(view.this_node)
-        && matches!(schedule.repository.location, Location::Remote(_));
+        && (schedule.repositories()).all(|(one, _)| matches!(one.location, Location::Remote(_)));
     (is_deputy || node == view.this_node).then(|| (secret.id.to_string(), schedule))
 }
 
@@ -152,13 +155,7 @@ pub(crate) async fn run(shared: &Shared) {
             continue;
         };
         let now = wall_time::now().as_secs();
-        let wait = if !last.id.is_empty() {
-            schedule.every
-        } else {
-            schedule.every.min(AGAIN_AFTER)
-        };
-        // The clock may have been set back.
-        if last.schedule == id && now.abs_diff(last.at) < wait {
+        if last.schedule == id && !is_due((schedule.every, schedule.at), &last, now, &time_zone()) {
             continue;
         }
         last = LastBackup {
@@ -167,11 +164,18 @@ pub(crate) async fn run(shared: &Shared) {
             every: schedule.every,
             ..LastBackup::default()
         };
-        last.trouble = back_up(shared, &schedule, &mut last.id)
-            .await
-            .err()
-            .map(|failure| failure.reason)
-            .unwrap_or_default();
+        let mut troubles = Vec::new();
+        // The backup that ends last is the one that volumes show.
+        if let Some(second) = schedule.repositories().nth(1)
+            && let Err(failure) = back_up(shared, &schedule, second, &mut String::new()).await
+        {
+            troubles.push(format!("in the second repository, {}", failure.reason));
+        }
+        let first = (&schedule.repository, schedule.repository_id.as_str());
+        if let Err(failure) = back_up(shared, &schedule, first, &mut last.id).await {
+            troubles.insert(0, failure.reason);
+        }
+        last.trouble = troubles.join("; ");
         match last.trouble.as_str() {
             "" => tracing::info!(backup = %last.id, "made a scheduled backup"),
             error => tracing::error!(%error, "a scheduled backup has failed"),
@@ -180,11 +184,32 @@ pub(crate) async fn run(shared: &Shared) {
     }
 }
 
-async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Result<(), CopyFailure> {
+/// `at`: see [`Schedule::at`]. A backup that was missed is made up for at once. Times are in seconds.
+fn is_due((every, at): (u64, Option<u32>), last: &LastBackup, now: u64, zone: &TimeZone) -> bool {
+    let local = |time: u64| {
+        let offset = zone.to_offset(Timestamp::from_second(time.cast_signed()).unwrap_or_default());
+        time.saturating_add_signed(offset.seconds().into())
+    };
+    // With an hour, the last backup counts as made at the time for which it was planned.
+    let passed = at.map_or(now.abs_diff(last.at), |at| {
+        let since_hour = (local(last.at) + DAY - u64::from(at) % DAY) % DAY;
+        local(now).abs_diff(local(last.at) - since_hour % every.max(1))
+    });
+    // The clock may have been set back.
+    passed >= every || (last.id.is_empty() && now.abs_diff(last.at) >= AGAIN_AFTER)
+}
+
+/// `expected`: the id that the repository must have, if that is known.
+async fn back_up(
+    shared: &Shared,
+    schedule: &FullSchedule,
+    (repository, expected): (&Repository, &str),
+    id: &mut String,
+) -> Result<(), CopyFailure> {
     let tag = format!("scheduled={}", shared.view.borrow().cluster);
-    let restic = Restic(shared, &schedule.repository);
+    let restic = Restic(shared, repository);
     let found = restic.id().await?.ok_or_else(missing)?;
-    if !schedule.repository_id.is_empty() && found != schedule.repository_id {
+    if !expected.is_empty() && found != expected {
         return Err(CopyFailure::lasting("another repository is in place of the schedule's. Mount the right disk, or set the schedule again".to_owned()));
     }
     let seals = schedule.sealing_key.is_some() || shared.is_locked();
@@ -203,7 +228,13 @@ async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Resul
         super::read_back(restic, &found, Extent::NextPart(PARTS_MAX)).await?;
     }
     let (listed, view) = (restic.list().await?, shared.view.borrow().clone());
-    let old = super::retention::outdated(&listed, &view, &tag, schedule.keep, id);
+    let old = super::retention::outdated(
+        &listed,
+        &view,
+        &tag,
+        (schedule.retention(), &time_zone()),
+        id,
+    );
     let failure = |failure: CopyFailure| {
         CopyFailure::lasting(format!("can't delete old backups: {}", failure.reason))
     };
@@ -216,5 +247,43 @@ async fn back_up(shared: &Shared, schedule: &Schedule, id: &mut String) -> Resul
             "it lacks {}",
             summary.missing.join("; ")
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backups_keep_their_hour_when_the_clocks_change_and_after_a_late_one() {
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        let seconds = |text: &str| {
+            text.parse::<Timestamp>()
+                .unwrap()
+                .as_second()
+                .unsigned_abs()
+        };
+        let (start, off) = (
+            seconds("2027-03-26T12:00+01:00"),
+            seconds("2027-03-29T00:00+02:00"),
+        );
+        let mut last = LastBackup {
+            id: "first".to_owned(),
+            at: start,
+            ..LastBackup::default()
+        };
+        let mut made = Vec::new();
+        let times = (start..start + 4 * DAY).step_by(60);
+        for now in times.filter(|now| !(off..off + 9 * 3_600).contains(now)) {
+            if is_due((DAY, Some(4 * 3_600)), &last, now, &zone) {
+                last.at = now;
+                made.push(now);
+            }
+        }
+        let expected = ["27T04:00+01", "28T04:00+02", "29T09:00+02", "30T04:00+02"];
+        assert_eq!(
+            made,
+            expected.map(|time| seconds(&format!("2027-03-{time}:00")))
+        );
     }
 }

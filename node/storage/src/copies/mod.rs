@@ -6,14 +6,16 @@ mod extracting;
 pub(super) mod kept;
 mod lagging;
 mod packed;
+pub(super) mod quiet;
 pub(super) mod restoring;
 pub(super) mod reverting;
 pub(super) mod shadow;
 pub(super) mod taking;
 
 use shoal_membership::NodeId;
-use shoal_scheduler::volume::{
-    CopyFailure, SavedVolume, SnapshotJob, SnapshotResult, SnapshotWork,
+use shoal_scheduler::{
+    recovery::LEFT_BEHIND,
+    volume::{CopyFailure, SavedVolume, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 
 use crate::{
@@ -34,6 +36,9 @@ pub(super) async fn work(shared: &Shared, jobs: &[SnapshotJob]) -> Vec<SnapshotR
     };
     let done = match &job.work {
         SnapshotWork::Take { settings, .. } => return taking::take(shared, jobs, settings).await,
+        SnapshotWork::Restore { snapshot, .. } if snapshot == LEFT_BEHIND => {
+            replacing::check_left_behind(shared, &job.volumes).await
+        }
         SnapshotWork::Restore { keeper, snapshot } => restore(shared, job, *keeper, snapshot).await,
         SnapshotWork::SetAside => {
             replacing::set_aside(shared, &job.slot, &job.volumes, false).await

@@ -236,7 +236,7 @@ pub(crate) async fn place(
             .create_volume(name, saved.labels.clone().into_iter().collect())
             .await;
         let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
-        crate::returning::note_arrival(shared, name, false).await;
+        crate::folders::departures::note_arrival(shared, name, false).await;
         let (copy, mark) = (partial.data.join(name), mark_of(saved));
         let is_mirrored = shared.has_replica_of(name);
         let _alone = Reservation::of(

@@ -17,9 +17,9 @@ use tokio::{sync::oneshot, time::timeout};
 use crate::{
     Shared,
     care::Care,
-    locked,
+    locked, repository,
     snapshots::pausing::ReservedVolumes,
-    standbys::{history, replacing, session::Session},
+    standbys::{history, replacing, session::Session, slot_of},
     wire,
 };
 
@@ -117,6 +117,13 @@ pub(super) async fn take(
     let request = locked(&shared.requests)
         .remove(slot)
         .filter(|one| !one.reply.is_closed());
+    if request.is_none()
+        && let Some(cost) = shared.quiet.look(shared, jobs, settings).await
+    {
+        shared.tell(Finding::Cost(slot.clone(), cost)).await;
+        report_unchanged(shared, jobs, settings, true);
+        return vec![Ok(None); jobs.len()];
+    }
     let last = last.filter(|last| last.pause_max == settings.pause_max && request.is_none());
     let resting = last.as_ref().filter(|last| last.at.elapsed() < last.wait);
     let (settings, rests) = match resting {
@@ -135,6 +142,16 @@ pub(super) async fn take(
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
             let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
+            let is_unchanged = taken
+                .as_ref()
+                .is_ok_and(|all| all.iter().all(|one| matches!(one, Ok(None))));
+            let (cost, fingerprint) = locked(&subject.last_round).unzip();
+            let unchanged = is_unchanged.then(|| (subject.volumes.clone(), fingerprint.flatten()));
+            shared.quiet.note(jobs, unchanged);
+            report_unchanged(shared, jobs, settings, is_unchanged);
+            if let Some(cost) = cost {
+                shared.tell(Finding::Cost(slot.clone(), cost)).await;
+            }
             let pause = *locked(&subject.paused_for);
             (taken, pause, subject.take_burden())
         }
@@ -169,6 +186,27 @@ pub(super) async fn take(
         locked(&shared.long_pauses).remove(slot);
     }
     results
+}
+
+/// Tells all nodes whether the copies are up to date. That is a write to all disks, so a short lull does not count.
+fn report_unchanged(shared: &Shared, jobs: &[SnapshotJob], settings: &Copies, is_unchanged: bool) {
+    let slot = &jobs[0].slot;
+    let name = jobs
+        .iter()
+        .find_map(repository_of)
+        .filter(|_| is_unchanged && shared.quiet.has_lasted(slot, settings.every / 2));
+    shared.update_report(|report| {
+        report.unchanged.retain(|other| slot_of(other) != slot);
+        report.unchanged.extend(name.map(str::to_owned));
+    });
+}
+
+/// The name of the standby or repository with the last copy of a job's keeper.
+fn repository_of(job: &SnapshotJob) -> Option<&str> {
+    let SnapshotWork::Take { previous, .. } = &job.work else {
+        return None;
+    };
+    Some(repository::split(previous.as_ref()?).ok()?.0)
 }
 
 /// restic and rsync report errors only as text.
@@ -238,7 +276,13 @@ async fn take_now(
         &jobs[0],
         Care::of(Some(settings.clone()), Duration::ZERO),
     );
-    let name = format!("{}/{}", shared.current_key(&job.slot).await?, job.slot);
+    let name = match jobs.iter().find_map(repository_of) {
+        // Without its service, nothing says whether the data has the key of a zone.
+        Some(name) if shared.home_of(name).is_none() && slot_of(name) == job.slot => {
+            name.to_owned()
+        }
+        _ => format!("{}/{}", shared.current_key(&job.slot).await?, job.slot),
+    };
     if request.is_none() {
         await_setup(subject, job).await?;
     }
@@ -298,6 +342,7 @@ async fn take_now(
             .cloned(),
     );
     if !rest.is_empty() {
+        *locked(&subject.last_round) = None;
         let _turn = match request {
             Some(_) => None,
             None => Some(shared.budget.packed.acquire().await),
@@ -316,14 +361,6 @@ async fn take_now(
                 .zip(results.unwrap_or_else(|failure| vec![Err(failure); rest.len()])),
         );
     }
-    shared.update_report(|report| {
-        report.unchanged.remove(&name);
-        report.unchanged.extend(
-            done.values()
-                .all(|result| matches!(result, Ok(None)))
-                .then_some(name),
-        );
-    });
     Ok(jobs
         .iter()
         .filter_map(|job| done.remove(&keeper_of(job)?))

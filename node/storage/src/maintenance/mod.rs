@@ -1,6 +1,6 @@
 //! Upgrades and reboots this machine when the [rule for rounds](shoal_scheduler::turn) says so.
 
-mod local_time;
+pub(crate) mod local_time;
 pub(crate) mod packages;
 mod upgrading;
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use shoal_runtime::docker::{PauseGuard, Paused};
-use shoal_scheduler::{view::harmless, volume::CopyFailure};
+use shoal_scheduler::{recovery::RoundCost, view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
 use crate::{
@@ -62,6 +62,8 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(crate) paused_for: Mutex<Duration>,
     /// For how long a snapshot of their mirror was read.
     pub(crate) read_for: Mutex<Duration>,
+    /// The cost of the last round for standbys, and the fingerprint that it has found.
+    pub(crate) last_round: Mutex<Option<(RoundCost, Option<u64>)>>,
     _reservation: Reservation<'a>,
 }
 
@@ -85,6 +87,7 @@ impl<'a> ReservedVolumes<'a> {
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
             read_for: Mutex::default(),
+            last_round: Mutex::default(),
             _reservation,
         })
     }

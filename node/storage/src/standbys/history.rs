@@ -25,6 +25,7 @@ use crate::{
 
 /// The time between two snapshots, in seconds. It begins shorter, because a new app changes most.
 const EVERY: u64 = 3_600;
+const EVERY_MIN: u64 = 1_200;
 
 /// The last snapshot of a standby.
 #[derive(Default, Serialize, Deserialize)]
@@ -59,7 +60,10 @@ impl Held {
     pub(super) fn needs_snapshot(&self, shared: &Shared) -> bool {
         let note = self.note();
         let is_time = wall_time::now().as_secs().abs_diff(note.at)
-            >= EVERY.min(note.at.abs_diff(note.since.unwrap_or(note.at)) / 2);
+            >= note
+                .at
+                .abs_diff(note.since.unwrap_or(note.at))
+                .clamp(EVERY_MIN, EVERY);
         self.standby.newest_round().is_some_and(|round| {
             shared.is_damaged(&self.name)
                 || (is_time && self.snapshot_of(shared, &round.id).is_none())

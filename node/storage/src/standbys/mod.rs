@@ -115,6 +115,16 @@ impl Shared {
             .ok()
     }
 
+    /// Whether a node has the data of a standby's slot, and no service uses it.
+    fn has_left_data(&self, node: NodeId, name: &str) -> bool {
+        let data = self.data.borrow();
+        let mut left = data
+            .volumes
+            .iter()
+            .filter(|one| one.is_left && !one.is_released);
+        left.any(|one| one.node == node && format!("{}.{}", one.service, one.slot) == slot_of(name))
+    }
+
     pub(crate) async fn standbys_folder(&self) -> Option<PathBuf> {
         let own = self.data_dir.join(STANDBYS);
         match own.symlink_metadata().is_ok() || self.engine.mounts().is_none() {

@@ -11,7 +11,10 @@ use std::{
 
 use shoal_membership::NodeId;
 use shoal_runtime::docker::{CopyMark, LocalVolume, copy_files};
-use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult};
+use shoal_scheduler::{
+    recovery::Holding,
+    volume::{CopyFailure, SavedVolume, SnapshotResult},
+};
 use shoal_standby::{Aliases, Pass, Round, Standby};
 use tokio::sync::OwnedMutexGuard;
 
@@ -222,9 +225,9 @@ impl<'a> Promotion<'a> {
         CopyMark::of(&found.data).is_some_and(|mark| {
             mark.sent_by.is_none() && mark.first_used_at == saved.volume.first_used_at
         }) && !CopyMark::is_newer_than(&found.data, self.round.taken_at)
-            && files::usage(&found.contents(), Duration::MAX)
+            && replacing::holding(&found)
                 .await
-                .is_ok_and(|usage| CopyMark::is_newer_than(&found.data, usage.changed_at))
+                .is_ok_and(|holding| holding != Holding::Own)
     }
 
     /// Replaces one volume, whatever it has.
@@ -246,7 +249,7 @@ impl<'a> Promotion<'a> {
                 .and_then(|()| fs::write(Descent::file(shared, slot), descent))
                 .map_err(|error| shared.file_failure(name, &error))?;
         }
-        crate::returning::note_arrival(shared, name, mark.sent_by.is_some()).await;
+        crate::folders::departures::note_arrival(shared, name, mark.sent_by.is_some()).await;
         let (source, is_mirrored) = (self.source(name), shared.has_replica_of(name));
         let _alone = Reservation::of(
             shared,

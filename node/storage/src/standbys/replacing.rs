@@ -4,7 +4,10 @@ use std::{fs, io, path::Path, time::Duration};
 
 use shoal_api_types::jobs::Purpose;
 use shoal_runtime::docker::{CopyMark, LocalVolume, Mismatch};
-use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult};
+use shoal_scheduler::{
+    recovery::Holding,
+    volume::{CopyFailure, SERVICE_LABEL, SavedVolume, SnapshotResult},
+};
 
 use super::origin;
 use crate::{
@@ -58,19 +61,52 @@ pub(crate) async fn check_unused(
     }
 }
 
-/// Whether a volume has files that may exist nowhere else. A copy that a move has sent counts, because the sender may have
-/// handed the data over. An outdated copy on a move's source counts only if a restore will replace it.
+/// What the files of a volume are.
+pub(crate) async fn holding(volume: &LocalVolume) -> io::Result<Holding> {
+    let volume = volume.clone();
+    files::blocking(move || CopyMark::holding(&volume.data, &volume.contents())).await
+}
+
+/// Marks a volume whose data has moved away. This blocks.
+pub(crate) fn mark_as_left(volume: &LocalVolume, mark: &CopyMark) -> io::Result<()> {
+    // The peer soon asks whether there is data to set aside, and a look at all files may take longer.
+    mark.put(&volume.data)?;
+    if volume.is_mirrored() {
+        return Ok(());
+    }
+    mark.add_state(&volume.data, CopyMark::state_of(&volume.contents())?)
+}
+
+/// Checks that these volumes are as a move has left them, so that the app can go on with them.
+pub(crate) async fn check_left_behind(shared: &Shared, volumes: &[SavedVolume]) -> SnapshotResult {
+    for saved in volumes {
+        let name = &saved.volume.name;
+        let found = shared.existing(name).await?;
+        let holding = holding(&found)
+            .await
+            .map_err(|error| shared.file_failure(name, &error))?;
+        let mark = CopyMark::of(&found.data).unwrap_or_default();
+        if holding != Holding::Left
+            || found.is_mirrored()
+            || mark.first_used_at != saved.volume.first_used_at
+        {
+            return Err(CopyFailure::lasting(format!(
+                "volume {name} is no longer as its move has left it"
+            )));
+        }
+        crate::folders::departures::note_arrival(shared, name, false).await;
+    }
+    Ok(None)
+}
+
+/// Whether a volume has files that must go into a snapshot.
 async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bool> {
     let contents = volume.contents();
     if (volume.is_mirrored() && !will_replace) || !contents.exists() {
         return Ok(false);
     }
-    let changed_at = files::usage(&contents, Duration::MAX).await?.changed_at;
-    let mark = CopyMark::of(&volume.data);
-    let is_copy = mark
-        .is_some_and(|mark| mark.is_saved || (mark.sent_by.is_none() && !will_replace))
-        && CopyMark::is_newer_than(&volume.data, changed_at);
-    Ok(!is_copy && (contents.is_file() || !files::is_empty(&contents)?))
+    Ok(holding(volume).await?.must_be_saved(will_replace)
+        && (contents.is_file() || !files::is_empty(&contents)?))
 }
 
 /// Stores a snapshot of those volumes on this machine that have data of their own, and marks them as copies. Returns that
@@ -115,7 +151,9 @@ pub(crate) async fn set_aside(
                 .map_err(|error| shared.file_failure(name, &error))?
         {
             check_unused(shared, name, false).await?;
-            own.push((found, mark_of(saved)));
+            let files = found.contents();
+            let state = files::blocking(move || CopyMark::state_of(&files)).await;
+            own.push((found, mark_of(saved), state.ok()));
         }
     }
     if own.is_empty() {
@@ -124,7 +162,7 @@ pub(crate) async fn set_aside(
     let (mut aside, began) = (None, shoal_host::wall_time::now());
     if will_replace || !origin::is_continued(shared, slot, folders).await {
         let name = format!("{}/{slot}", shared.current_key(slot).await?);
-        let names: Vec<String> = own.iter().map(|(found, _)| found.name.clone()).collect();
+        let names: Vec<String> = own.iter().map(|(found, ..)| found.name.clone()).collect();
         // In the repository with the slot's history, the data costs only its differences.
         let (_turn, tags) = (
             shared.budget.urgent().await,
@@ -138,9 +176,10 @@ pub(crate) async fn set_aside(
             .map_err(|error| shared.file_failure(slot, &error))?;
         aside = Some(format!("{name}/{id}"));
     }
-    for (found, mark) in own {
+    for (found, mark, state) in own {
         CopyMark::note_snapshot(&found.data, aside.as_deref())
             .and_then(|()| mark.put_as_of(&found.data, began))
+            .and_then(|()| state.map_or(Ok(()), |state| mark.add_state(&found.data, state)))
             .map_err(|error| shared.file_failure(&found.name, &error))?;
     }
     Ok(aside)

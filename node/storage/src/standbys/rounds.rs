@@ -205,6 +205,7 @@ impl<'a> ReservedVolumes<'a> {
             return Err(restarted());
         }
         let is_new = round.is_some();
+        *locked(&self.last_round) = Some((session.cost(), session.outcome.fingerprint));
         results.extend(session.finish(round).await.into_iter().map(|(node, id)| {
             (
                 node,

@@ -40,8 +40,9 @@ impl Keeper for Serving {
     /// A home that has not heard of a failover must not overwrite the rounds of its successor.
     fn check_sender(&self) -> Result<(), Error> {
         let expected = locked(&self.held.state).expected;
-        let is_allowed =
-            [expected, self.shared.home_of(&self.held.name)].contains(&Some(self.from));
+        let home = self.shared.home_of(&self.held.name);
+        let is_allowed = [expected, home].contains(&Some(self.from))
+            || (home.is_none() && self.shared.has_left_data(self.from, &self.held.name));
         is_allowed.then_some(()).ok_or_else(|| {
             Error::Refused("the data is known to belong to another machine".to_owned())
         })
@@ -123,6 +124,7 @@ pub(crate) async fn serve(
         .map(drop)
     {
         Ok(()) => {
+            upkeep::tell_round(shared, &held).await;
             drop(tokio::spawn(shared.stop.clone().run_until_cancelled_owned(
                 upkeep::after_round(shared.clone(), held),
             )))

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use shoal_host::{entropy, mount_table::MountTable, wall_time};
 use shoal_membership::NodeId;
 use shoal_runtime::docker::disks_inside;
-use shoal_scheduler::{view::harmless, volume::CopyFailure};
+use shoal_scheduler::{recovery::RoundCost, view::harmless, volume::CopyFailure};
 use shoal_standby::{Aliases, Error, Link, Outcome, Pass, Round, Sender, Standby, Volume};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -49,6 +49,8 @@ pub(crate) struct Session<'a> {
     pub(crate) outcome: Outcome,
     /// The bytes that the present pass has read.
     pub(crate) progress: Arc<AtomicU64>,
+    /// The processor time of all passes.
+    processor: Duration,
     patience: Arc<std::sync::Mutex<Duration>>,
     stop: CancellationToken,
     _stops: DropGuard,
@@ -98,6 +100,7 @@ impl<'a> Session<'a> {
             sender: Some(sender),
             outcome: Outcome::default(),
             progress: Arc::default(),
+            processor: Duration::ZERO,
             patience: Arc::new(PATIENCE.into()),
             _stops: stop.clone().drop_guard(),
             stop,
@@ -134,9 +137,23 @@ impl<'a> Session<'a> {
         shared: &Shared,
         volumes: Vec<(String, PathBuf)>,
     ) -> Result<Outcome, CopyFailure> {
-        Session::new(shared, "", volumes, Aliases::default())
-            .pass(Pass::Ahead)
-            .await
+        Ok(Self::survey_with_cost(shared, volumes).await?.0)
+    }
+
+    pub(crate) async fn survey_with_cost(
+        shared: &Shared,
+        volumes: Vec<(String, PathBuf)>,
+    ) -> Result<(Outcome, RoundCost), CopyFailure> {
+        let mut session = Session::new(shared, "", volumes, Aliases::default());
+        Ok((session.pass(Pass::Ahead).await?, session.cost()))
+    }
+
+    pub(crate) fn cost(&self) -> RoundCost {
+        let links = self.sender.iter().flat_map(|sender| &sender.links);
+        RoundCost {
+            processor: self.processor,
+            bytes: links.map(Link::bytes_told).max().unwrap_or(0),
+        }
     }
 
     /// Returns for each keeper whether it has room. `rate`: for all together, in bytes per second, or 0.
@@ -256,9 +273,12 @@ impl<'a> Session<'a> {
                 progress.store(bytes, Relaxed);
                 !stop.is_cancelled()
             })?;
-            Ok((Some(sender), outcome))
+            Ok((Some(sender), outcome, threads::processor_time()))
         });
-        (self.sender, self.outcome) = passing.await.map_err(|error| self.own_failure(error))?;
+        let time;
+        (self.sender, self.outcome, time) =
+            passing.await.map_err(|error| self.own_failure(error))?;
+        self.processor += time;
         *locked(&self.patience) = PATIENCE;
         Ok(self.outcome)
     }

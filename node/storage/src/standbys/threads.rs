@@ -44,6 +44,12 @@ pub(super) fn run<T: Send + 'static>(
     }
 }
 
+/// The processor time that this thread has used.
+pub(super) fn processor_time() -> Duration {
+    let time = nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID.now();
+    time.map(Duration::from).unwrap_or_default()
+}
+
 /// Half of a stream, for such a thread.
 pub(super) struct Blocking<T> {
     stream: T,

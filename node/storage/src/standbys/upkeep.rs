@@ -9,7 +9,10 @@ use std::{
 use serde::{Deserialize, Serialize};
 use shoal_api_types::jobs::{FoundSnapshot, KeptCopy};
 use shoal_host::wall_time;
-use shoal_scheduler::volume::CopyFailure;
+use shoal_scheduler::{
+    recovery::{Finding, KeptRound},
+    volume::CopyFailure,
+};
 use shoal_standby::Cursor;
 
 use super::{Held, history, slot_of, threads::Priority, whole_round};
@@ -19,6 +22,8 @@ const HISTORY_AGAIN_AFTER: Duration = Duration::from_secs(600);
 /// After a round, a scrub reads so many bytes for each second since its last step, but at most for so many seconds.
 const SCRUB_RATE: u64 = 512 << 10;
 const SCRUB_STEP_MAX: u64 = 300;
+/// Each step writes to the disk, so not each round gets one.
+const SCRUB_STEP_MIN: u64 = 50;
 /// Its rest after the last file, in seconds.
 const SCRUB_REST: u64 = 20 * 3_600;
 /// A standby goes into the history if other machines have kept its slot's copies for so long.
@@ -31,6 +36,30 @@ struct Scrub {
     at: u64,
     /// `None`: it rests.
     next: Option<Cursor>,
+}
+
+/// Tells the peer the newest round of each standby.
+pub(crate) async fn tell_rounds(shared: &Shared) {
+    for held in shared.all_standbys().await {
+        tell_round(shared, &held).await;
+    }
+}
+
+pub(super) async fn tell_round(shared: &Shared, held: &Held) {
+    let Some(round) = held
+        .standby
+        .newest_round()
+        .filter(|_| held.standby.is_ready())
+    else {
+        return;
+    };
+    let named = |id: &String| format!("{}/{id}", held.name);
+    let kept = KeptRound {
+        snapshot: named(&round.id),
+        ancestors: round.replaces.iter().map(named).collect(),
+        taken_at: Duration::from_secs(round.taken_at),
+    };
+    shared.tell(Finding::Kept(held.name.clone(), kept)).await;
 }
 
 pub(super) async fn after_round(shared: Arc<Shared>, held: Arc<Held>) {
@@ -87,7 +116,13 @@ async fn scrub(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
     ) else {
         return Ok(());
     };
-    if last.next.is_none() && now.abs_diff(last.at) < SCRUB_REST {
+    if now.abs_diff(last.at)
+        < if last.next.is_none() {
+            SCRUB_REST
+        } else {
+            SCRUB_STEP_MIN
+        }
+    {
         return Ok(());
     }
     let scrubbing = held.work(shared, ([index, files], Priority::Low), move |standby| {

@@ -124,7 +124,8 @@ impl Outbox {
                 let writes = moving::handover(&known.desired, &homes, to);
                 self.write_homes(known, writes);
             }
-            WriteRequest::Step(_) | WriteRequest::Protect(_) if is_demoted => {}
+            WriteRequest::Step(_) | WriteRequest::Protect(_) | WriteRequest::Return(_)
+                if is_demoted => {}
             WriteRequest::Step(report) => {
                 let writes = app::progress::writes_of(known, self, *report);
                 self.write_homes(known, writes);
@@ -135,6 +136,12 @@ impl Outbox {
                     Err(error) => {
                         tracing::warn!(%error, "can't turn on the automatic restores of an app")
                     }
+                }
+            }
+            WriteRequest::Return(slot) => {
+                match moving::draft_move(known, self, slot, Some(known.me()), 0) {
+                    Ok(draft) => self.write_homes(known, draft.writes),
+                    Err(error) => tracing::warn!(%error, "data can't return to its folders"),
                 }
             }
             WriteRequest::Takeover(takeover) => {

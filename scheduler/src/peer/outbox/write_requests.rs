@@ -79,6 +79,8 @@ pub(crate) enum WriteRequest {
     Step(Box<StepReport>),
     /// This node gives an app the protection that its owner has asked for.
     Protect(Box<AppOrder>),
+    /// This node orders the move of a slot's data back to its folders.
+    Return(SlotKey),
 }
 
 /// See [`WriteRequest::Step`]. It has no effect if the operation has gone on meanwhile.
@@ -217,7 +219,8 @@ impl Outbox {
             WriteRequest::Handover { .. }
             | WriteRequest::Takeover(_)
             | WriteRequest::Step(_)
-            | WriteRequest::Protect(_) => {}
+            | WriteRequest::Protect(_)
+            | WriteRequest::Return(_) => {}
         }
     }
 

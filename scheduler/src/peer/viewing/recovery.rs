@@ -59,6 +59,8 @@ pub(in crate::peer) fn overview(known: &Knowledge) -> DataOverview {
                 .map(ToString::to_string),
             may_still_run: situation.may_still_run(),
             lacks_voters: situation.lacks_voters(),
+            copied_within: Some(report.copied_within)
+                .filter(|time| !time.is_zero() && situation.home == Home::Healthy),
             slowed_to: Some(report.slowed_to).filter(|time| !time.is_zero()),
         }
     });

@@ -41,6 +41,8 @@ pub(super) struct App<'a> {
     pub(super) drills: Vec<&'a Drill>,
     /// The time between two copies, if it is longer than its setting.
     pub(super) slowed_to: Option<Duration>,
+    /// For each part of its data: see [`CopiedData::copied_within`](shoal_scheduler::recovery::CopiedData::copied_within).
+    pub(super) copied_within: Vec<Option<Duration>>,
 }
 
 pub(super) type Apps<'a> = BTreeMap<&'a str, App<'a>>;
@@ -79,6 +81,8 @@ impl<'a> App<'a> {
                     .any(|data| data.is_frozen)
                     .then_some(service.id),
             );
+            app.copied_within
+                .extend(copied.clone().map(|data| data.copied_within));
             app.slowed_to = copied
                 .map(|data| data.slowed_to)
                 .fold(app.slowed_to, Option::max);

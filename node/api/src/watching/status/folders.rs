@@ -1,4 +1,4 @@
-//! Warns about the folders that their apps don't use, because the data has moved.
+//! Warns about the folders of mirrored apps that run elsewhere. All other folders show the data that has moved.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ fn left_on(view: &ClusterView, app: &App<'_>, volume: &VolumeStatus) -> Option<N
         .extras()
         .folders
         .into_iter()
-        .find(|one| one.path == *path)?;
+        .find(|one| one.path == *path && service.spec.mirror().is_some())?;
     let node = view.nodes.get(&folder.node.parse().ok()?)?;
     (node.status != NodeStatus::Down && node.hostname != volume.node).then_some(node.id)
 }

@@ -244,10 +244,13 @@ impl<'a> Death<'a> {
                     .restore_after
                     .filter(|_| mirror.is_none() && (self.has_majority || spec.is_per_zone()));
                 let every = app.slowed_to.unwrap_or(settings.every).as_secs();
-                let writes = self
+                let recorded = self
                     .parts(app)
                     .map(|part| part.footprint.lag)
                     .fold(age.max(every), u64::max);
+                let quick = Option::<Vec<_>>::from_iter(app.copied_within.iter().copied());
+                let quick = quick.into_iter().flatten().max();
+                let writes = quick.map_or(recorded, |time| time.as_secs());
                 Some(match after.map(|after| after.as_secs()) {
                     None => Loss::ManualRestore,
                     Some(after) => Loss::Restore { after, writes },

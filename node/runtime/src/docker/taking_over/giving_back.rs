@@ -187,6 +187,7 @@ impl LocalVolume {
             return Err(io::Error::other("its data has not left its mirror yet"));
         }
         let (anchor, mut replaced) = (Anchor(&self.data), None);
+        anchor.uncover()?;
         if let Some(folder) = folder {
             // Returning data replaces the folder, and not a link to it.
             let real = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());

@@ -18,7 +18,7 @@ use crate::{
     observed::{GroupReport, Persistence, Phase},
     peer::{Knowledge, knowledge::leased::lease_of},
     reconcile::SlotKey,
-    recovery::{Home, NewestCopy, Replicas, Silence, Situation, Standby},
+    recovery::{Home, LEFT_BEHIND, NewestCopy, Replicas, Silence, Situation, Standby},
     spec::{Copies, ServiceSpec},
     task::ServiceId,
     view::NodeStatus,
@@ -41,6 +41,8 @@ pub(in crate::peer) struct Assessment {
     pub(in crate::peer) report: GroupReport,
     /// The best first.
     pub(in crate::peer) copies: Vec<Available>,
+    /// The files that a move has left on a node that is up, if they are newer than all these copies. Only that node can use them.
+    pub(in crate::peer) left_behind: Option<Available>,
     /// The nodes that could take the data, in the order in which they try. For a healthy home, nobody looks for them.
     pub(in crate::peer) standbys: Vec<NodeId>,
     /// How long they wait for the starts of other apps.
@@ -136,8 +138,11 @@ impl Assessment {
                 .collect(),
             standby: Standby::Steady,
         };
+        let newest = copies.first().filter(|_| !situation.is_readable());
+        let left_behind = newest.and_then(|newest| left_behind(known, &name, group, newest));
         let mut assessment = Self {
             situation,
+            left_behind,
             report,
             copies,
             standbys: Vec::new(),
@@ -209,6 +214,7 @@ impl Assessment {
             let own = self.copies.iter().position(|copy| copy.keeper == *node);
             (
                 failure(node).is_some(),
+                (self.left_behind.iter()).all(|files| files.keeper != *node),
                 was_sick(node),
                 fate.is_some_and(|(_, fate)| fate.heir != Some(*node)),
                 own.unwrap_or(usize::MAX),
@@ -242,6 +248,39 @@ impl Assessment {
         };
         self.standbys = nodes;
     }
+}
+
+/// See [`Assessment::left_behind`]. `name`: that of the group.
+fn left_behind(
+    known: &Knowledge,
+    name: &str,
+    group: &Group,
+    newest: &Available,
+) -> Option<Available> {
+    let (desired, slot) = (&known.desired, group.slots.first()?);
+    let nodes = desired.catalog.roster().keys().filter(|node| {
+        **node != group.from && is_up(known, node) && desired.may_keep_data(node, slot.0)
+    });
+    let all = nodes.filter_map(|node| {
+        let mut reports = known.nodes.data_of(&known.clock, node).groups.into_iter();
+        let version = reports.find(|(other, _)| other == name)?.1.left_behind?;
+        let record = CopyRecord {
+            snapshot: LEFT_BEHIND.to_owned(),
+            taken_at: version.taken_at,
+            generation: version.generation,
+            number: version.number,
+            volumes: group.volumes.keys().cloned().collect(),
+            ..CopyRecord::default()
+        };
+        Some(Available {
+            keeper: *node,
+            record,
+            is_last: false,
+        })
+    });
+    let best = all.min_by_key(Available::rank)?;
+    (best.rank() < newest.rank() && best.record.generation == group.generation(desired))
+        .then_some(best)
 }
 
 /// Adds the replicas. Data also counts as mirrored if its home has failed before it could turn that off.

@@ -2,18 +2,24 @@
 //!
 //! 1. The home of a slot lets its driver store snapshots on other nodes, the keepers, and records them (`taking.rs`).
 //! 2. Tasks write to the volumes only while their node has the slot's lease. So they stop on a node that is cut off.
-//!    A home that is sick or shuts down stops them, makes a last copy, and reports that copy by gossip. A move makes
-//!    one, too (`before_move.rs`).
-//! 3. When the [rule](crate::recovery) says so, another node gets the lease, restores the newest copy, and records itself
-//!    as the home, with a higher generation (`restoring.rs`). Only a node that reaches most voters can get the lease.
+//!    A home that is sick or shuts down stops them, makes a last copy, and reports that copy by gossip. Any other stop
+//!    ends with a round, too: that of a move (`before_move.rs`), and that of removed services (`parting.rs`).
+//! 3. When the [rule](crate::recovery) says so, another node gets the lease, restores the newest version, and records itself
+//!    as the home, with a higher generation (`restoring.rs`). Only a node that reaches most voters can get the lease. The
+//!    newest version may be a round that only its keeper knows of (`keeping.rs`), or the files that a move has left behind.
 //! 4. If the old home returns, its data may be newer than the copy. It stores a snapshot of that data, and records the
-//!    snapshot, so that users are told (`setting_aside.rs`).
+//!    snapshot, so that users are told (`setting_aside.rs`). Later it asks for the data of its folders (`returning.rs`).
 //!
-//! Nothing here deletes data, and no rule compares the clocks of two nodes.
+//! A version of the data is its generation and the number of its round. Nothing here deletes data, and no rule compares the clocks
+//! of two nodes.
 
 mod before_move;
 mod health;
+mod keeping;
+mod pace;
+mod parting;
 mod restoring;
+mod returning;
 mod round;
 mod schedule;
 mod setting_aside;
@@ -47,7 +53,9 @@ pub(crate) struct Copying {
     jobs: Jobs,
     taking: taking::Taking,
     before_move: before_move::BeforeMove,
+    keeping: keeping::Keeping,
     restoring: restoring::Restoring,
+    returning: returning::Returning,
     setting_aside: setting_aside::SettingAside,
     machine: Machine,
 }
@@ -155,12 +163,24 @@ impl Copying {
                     schedule.note_pause(pause);
                 }
             }
+            Finding::Cost(name, cost) => {
+                if let Some(schedule) = self.taking.schedule_of(&name) {
+                    schedule.note_cost(Some(cost));
+                }
+            }
+            Finding::Kept(name, round) => self.keeping.note(name, round),
+            Finding::Departures(all) => self.returning.departures = all,
             Finding::CopyWanted(name) => {
                 if let Some(schedule) = self.taking.schedule_of(&name) {
                     schedule.is_wanted = true;
                 }
             }
         }
+    }
+
+    /// Whether the home of any data has failed.
+    pub(crate) fn has_orphans(&self) -> bool {
+        self.restoring.has_orphans()
     }
 
     /// Whether a finding says that the fault of a volume is gone.
@@ -245,7 +265,13 @@ impl Copying {
             .poll(known, out, &mut self.jobs, &self.machine, &own);
         self.before_move
             .poll(known, out, &mut self.jobs, stopped, moving.as_ref());
-        self.restoring.poll(known, out, &mut self.jobs, &others);
+        self.restoring
+            .poll(known, out, &mut self.jobs, &self.keeping, &others);
+        let is_saving = |slot: &SlotKey| self.setting_aside.is_busy_with(slot);
+        self.returning
+            .poll(known, out, &mut self.jobs, &others, is_saving);
+        let in_use = own.iter().map(|((_, group, _), _)| group);
+        let left_behind = self.before_move.left_behind(known, in_use, &others);
         if is_able && stays && sickness.is_none() {
             let is_restored_here = |slot: &SlotKey| self.restoring.is_busy_with(slot);
             self.setting_aside
@@ -267,7 +293,7 @@ impl Copying {
                 .faults
                 .iter()
                 .any(|fault| fault.volume.is_none()),
-            groups: self.taking.reports(),
+            groups: [self.taking.reports(), left_behind].concat(),
             images: mirroring.reports(known),
             other_writers: self
                 .machine

@@ -7,7 +7,7 @@ use std::{
 
 use shoal_membership::NodeId;
 
-use super::{Jobs, record_set_aside, record_trouble};
+use super::{Jobs, keeping::Keeping, record_set_aside, record_trouble};
 use crate::{
     marks::mark,
     payload::Restore,
@@ -71,6 +71,10 @@ impl Restoring {
         wanted.chain(self.held.keys()).copied()
     }
 
+    pub(super) fn has_orphans(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
     /// Whether this node is restoring the volumes of a slot, or is about to.
     pub(super) fn is_busy_with(&self, slot: &SlotKey) -> bool {
         let mut orphans = self.slots.values();
@@ -82,6 +86,7 @@ impl Restoring {
         known: &Knowledge,
         out: &mut Outbox,
         jobs: &mut Jobs,
+        keeping: &Keeping,
         others: &[(SlotKey, Group, Copies)],
     ) {
         let now = known.clock.now.monotonic;
@@ -91,6 +96,9 @@ impl Restoring {
             let assessment = Assessment::with(known, copied, &plan);
             if assessment.situation.home == Home::Healthy {
                 continue;
+            }
+            if !assessment.situation.is_readable() {
+                keeping.record_newest(known, out, group);
             }
             let is_same = before
                 .get(slot)
@@ -141,7 +149,7 @@ impl Orphan {
         let is_due = situation.step() == Step::Restore;
         self.due_since = self.due_since.or(Some(now)).filter(|_| is_due);
         let may_restore =
-            |copy: &Available| is_due && usable(assessment).any(|other| other == copy);
+            |copy: &Available| is_due && usable(known, assessment).any(|other| other == copy);
         if let Some((ticket, _)) = self.job.take_if(|(_, copy)| !may_restore(copy)) {
             jobs.cancel(out, ticket);
         }
@@ -150,7 +158,8 @@ impl Orphan {
             let is_done = self.finish(known, out, jobs, slot);
             // If one copy is bad, the next may be good.
             if self.failed.len() > failures
-                && usable(assessment).any(|copy| !self.failed.contains(&copy.record.snapshot))
+                && usable(known, assessment)
+                    .any(|copy| !self.failed.contains(&copy.record.snapshot))
             {
                 self.not_before = now + PACE;
                 jobs.is_due(self.not_before, now);
@@ -216,7 +225,7 @@ impl Orphan {
     ) {
         let (now, me) = (known.clock.now.monotonic, known.me());
         let turn = assessment.standbys.iter().position(|node| *node == me);
-        let copy = usable(assessment).min_by_key(|copy| {
+        let copy = usable(known, assessment).min_by_key(|copy| {
             (
                 self.failed.contains(&copy.record.snapshot),
                 copy.rank(),
@@ -244,6 +253,10 @@ impl Orphan {
             jobs.is_due(now + PACE, now);
             return;
         }
+        mark!(
+            "left-files-are-restored",
+            assessment.left_behind.as_ref() == Some(copy)
+        );
         let (keeper, snapshot) = (copy.keeper, copy.record.snapshot.clone());
         let mut job = copies::job(
             &known.desired,
@@ -317,8 +330,15 @@ impl Orphan {
     }
 }
 
-/// The copies that may replace the data.
-fn usable(assessment: &Assessment) -> impl Iterator<Item = &Available> {
-    let copies = assessment.copies.iter();
-    copies.filter(|copy| copy.is_last || !assessment.situation.is_readable())
+/// The versions with which this node may replace the data.
+fn usable<'a>(
+    known: &'a Knowledge,
+    assessment: &'a Assessment,
+) -> impl Iterator<Item = &'a Available> {
+    let own = assessment
+        .left_behind
+        .iter()
+        .filter(|files| files.keeper == known.me());
+    let all = own.chain(&assessment.copies);
+    all.filter(|copy| copy.is_last || !assessment.situation.is_readable())
 }

@@ -1,7 +1,13 @@
 //! Copies a group of volumes to its keepers, once. The jobs of such a round begin together, so that the driver
 //! can pause the tasks once for all of them. Further keepers are asked only in place of those that have failed.
+//!
+//! An entry for each round would wear the disks of all nodes. So a quick round that reaches the same keepers as the last one is not recorded.
 
-use std::{cmp::Reverse, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use shoal_membership::NodeId;
 
@@ -18,8 +24,27 @@ use crate::{
     volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 
+/// The distance between the numbers of recorded rounds. Those in between are for rounds that keepers record: see `keeping.rs`.
+pub(super) const STRIDE: u64 = 64;
+
+/// What the keepers have got since the last recorded round.
+#[derive(Debug, Default)]
+pub(super) struct Unrecorded {
+    /// The keepers of the last round.
+    keepers: BTreeSet<NodeId>,
+    /// The rounds that are newer than their keepers' records.
+    newer: BTreeMap<NodeId, CopyRecord>,
+}
+
 #[derive(Debug)]
 pub(super) struct Round {
+    /// The jobs differ from this one only in their work.
+    pattern: SnapshotJob,
+    /// Whether its copies are recorded at once.
+    is_recorded: bool,
+    /// Whether it has changed a record.
+    pub(super) has_written: bool,
+    unrecorded: Unrecorded,
     /// The keepers that were not asked yet, the best last.
     waiting: Vec<NodeId>,
     /// The copies that have the data of this round.
@@ -38,15 +63,75 @@ type Copied<'a> = (&'a SlotKey, &'a Group, &'a Copies);
 impl Round {
     pub(super) fn new(known: &Knowledge, slot: &SlotKey, group: &Group) -> Self {
         let copies = copies::copies_of_group(&known.desired, group);
+        let pattern = copies::job(&known.desired, slot, group, SnapshotWork::SetAside);
+        Self::of(known, group, pattern, keepers(known, slot, group, &copies))
+    }
+
+    /// `waiting`: the keepers, the best last.
+    pub(super) fn of(
+        known: &Knowledge,
+        group: &Group,
+        pattern: SnapshotJob,
+        waiting: Vec<NodeId>,
+    ) -> Self {
+        let copies = copies::copies_of_group(&known.desired, group);
         let numbers = copies.iter().map(|(_, record)| record.number);
         Self {
-            waiting: keepers(known, slot, group, &copies),
+            pattern,
+            is_recorded: true,
+            has_written: false,
+            unrecorded: Unrecorded::default(),
+            waiting,
             served: Vec::new(),
             jobs: Vec::new(),
-            number: numbers.max().unwrap_or(0).saturating_add(1),
+            number: numbers.max().unwrap_or(0).saturating_add(STRIDE),
             has_run_command: false,
             trouble: None,
         }
+    }
+
+    /// Lets it go on from the last round. `is_recorded`: even if it reaches the same keepers.
+    pub(super) fn after(self, unrecorded: Unrecorded, is_recorded: bool) -> Self {
+        Self {
+            is_recorded: is_recorded || unrecorded.keepers.is_empty(),
+            unrecorded,
+            ..self
+        }
+    }
+
+    pub(super) const fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub(super) const fn has_failed(&self) -> bool {
+        self.trouble.is_some()
+    }
+
+    /// Those that have the data of this round.
+    pub(super) fn keepers(&self) -> BTreeSet<NodeId> {
+        self.served.iter().map(|copy| copy.keeper).collect()
+    }
+
+    /// Call this when its jobs have ended. Records its copies unless the same keepers have got them into their standbys. Returns
+    /// whether they are recorded, and what the next round needs.
+    pub(super) fn conclude(
+        &mut self,
+        known: &Knowledge,
+        out: &mut Outbox,
+        group: &Group,
+        has_reached_standbys: bool,
+    ) -> (bool, Unrecorded) {
+        let keepers = self.keepers();
+        self.is_recorded |= !has_reached_standbys || keepers != self.unrecorded.keepers;
+        for keeper in keepers.iter().filter(|_| self.is_recorded) {
+            if let Some(copy) = self.unrecorded.newer.remove(keeper) {
+                record_copy(known, out, group, (*keeper, copy));
+                self.has_written = true;
+            }
+        }
+        let mut newer = std::mem::take(&mut self.unrecorded.newer);
+        newer.retain(|keeper, _| keepers.contains(keeper));
+        (self.is_recorded, Unrecorded { keepers, newer })
     }
 
     /// The settings for a round after the tasks have stopped. There is no task to pause, and every second counts.
@@ -96,7 +181,7 @@ impl Round {
         &self,
         known: &Knowledge,
         keeper: NodeId,
-        (slot, group, settings): Copied<'_>,
+        (_, group, settings): Copied<'_>,
     ) -> (SnapshotJob, CopyRecord) {
         let desired = &known.desired;
         let generation = group.generation(desired);
@@ -109,20 +194,25 @@ impl Round {
                 .any(|(node, _)| *node == keeper)
         };
         let previous = previous.filter(|_| group.slots.iter().all(has_record));
+        let previous = previous.map(|(_, recorded)| {
+            let newest = self.unrecorded.newer.get(&keeper).unwrap_or(recorded);
+            newest.snapshot.clone()
+        });
         let work = SnapshotWork::Take {
             keeper,
-            previous: previous.map(|(_, record)| record.snapshot.clone()),
+            previous: previous.clone(),
             settings: Copies {
                 before: settings.before.clone().filter(|_| !self.has_run_command),
                 ..settings.clone()
             },
         };
-        let job = copies::job(desired, slot, group, work);
+        let job = SnapshotJob {
+            work,
+            ..self.pattern.clone()
+        };
         let record = CopyRecord {
             // This stays if nothing has changed.
-            snapshot: previous
-                .map(|(_, record)| record.snapshot.clone())
-                .unwrap_or_default(),
+            snapshot: previous.unwrap_or_default(),
             taken_at: copies::millis(known.clock.now.wall),
             generation,
             number: self.number,
@@ -161,23 +251,17 @@ impl Round {
             generation: copy.generation,
             volumes: copy.volumes.clone(),
         });
-        let Some(snapshot) = snapshot else {
+        self.has_run_command |= snapshot.is_some();
+        let earlier = self.unrecorded.newer.remove(&keeper);
+        let Some(snapshot) = snapshot.or(earlier.map(|copy| copy.snapshot)) else {
             return;
         };
-        self.has_run_command = true;
-        for slot in &group.slots {
-            let copy = CopyRecord {
-                snapshot: snapshot.clone(),
-                first_used_at: copies::first_used_at(&known.desired, slot),
-                ..copy.clone()
-            };
-            record(
-                &known.desired,
-                out,
-                slot,
-                (keeper, CopyTopic::Kept),
-                Some(&copy),
-            );
+        let copy = CopyRecord { snapshot, ..copy };
+        if self.is_recorded {
+            record_copy(known, out, group, (keeper, copy));
+            self.has_written = true;
+        } else {
+            self.unrecorded.newer.insert(keeper, copy);
         }
     }
 
@@ -229,6 +313,27 @@ impl Round {
             }
         }
         (self.served, None)
+    }
+}
+
+fn record_copy(
+    known: &Knowledge,
+    out: &mut Outbox,
+    group: &Group,
+    (keeper, copy): (NodeId, CopyRecord),
+) {
+    for slot in &group.slots {
+        let copy = CopyRecord {
+            first_used_at: copies::first_used_at(&known.desired, slot),
+            ..copy.clone()
+        };
+        record(
+            &known.desired,
+            out,
+            slot,
+            (keeper, CopyTopic::Kept),
+            Some(&copy),
+        );
     }
 }
 

@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
+use super::{Jobs, pace};
+use crate::{recovery::RoundCost, spec::Copies};
+
 /// The time from a change of the group, or from the end of its set-up, to its next round.
 const FIRST_AFTER: Duration = Duration::from_secs(5);
 /// Without a health check, nobody knows when a set-up has ended. So the first copy is soon replaced.
 const SECOND_AFTER: Duration = Duration::from_secs(30);
+/// The time from a stop of the writers to its round. In a restart, they are back by then.
+const STOPPED_FOR: Duration = Duration::from_secs(1);
 /// After a failure, the next round begins at most this much later.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// A task that never becomes healthy gets its first copy after this time.
@@ -22,6 +27,11 @@ pub(super) struct Schedule {
     pub(super) is_wanted: bool,
     /// The last two pauses. The shorter one counts, so that one slow pause does not thin out the next rounds.
     pauses: [Duration; 2],
+    /// `None`: the driver has not told it for the last round.
+    cost: Option<RoundCost>,
+    /// When the last round began that has changed a record. `None`: the next one must be recorded.
+    recorded_at: Option<Duration>,
+    has_writers: bool,
     /// The snapshots of the last round that are not in the registry yet. Another round would make them again.
     unrecorded: Vec<String>,
     ended_at: Duration,
@@ -36,7 +46,7 @@ impl Schedule {
     pub(super) fn restart(&mut self, now: Duration) {
         (self.began_at, self.early_at) = (now, Some(now + FIRST_AFTER));
         self.unrecorded.clear();
-        self.copied_at = None;
+        (self.copied_at, self.cost, self.recorded_at) = (None, None, None);
     }
 
     /// Notes whether a task is setting up data that has no copy yet. A copy of half a set-up would not start.
@@ -52,13 +62,53 @@ impl Schedule {
         self.pauses = [self.pauses[1], pause];
     }
 
-    pub(super) fn begin(&mut self, is_first: bool, now: Duration) {
-        (self.began_at, self.is_wanted) = (now, false);
-        self.early_at = is_first.then(|| now + SECOND_AFTER);
+    pub(super) const fn note_cost(&mut self, cost: Option<RoundCost>) {
+        self.cost = cost;
     }
 
-    pub(super) fn end(&mut self, snapshots: Vec<String>, now: Duration) {
+    /// Each stop of the writers ends with a round.
+    pub(super) fn note_writers(&mut self, has_writers: bool, now: Duration) {
+        if std::mem::replace(&mut self.has_writers, has_writers) && !has_writers {
+            let at = now + STOPPED_FOR;
+            self.early_at = Some(self.early_at.map_or(at, |earlier| earlier.min(at)));
+            self.recorded_at = None;
+        }
+    }
+
+    /// Returns whether this round must be recorded. One in each `every` is.
+    pub(super) fn begin(&mut self, is_first: bool, every: Duration, now: Duration) -> bool {
+        let is_quick = self.cost.take().is_some()
+            && !self.is_wanted
+            && (self.recorded_at).is_some_and(|at| now + (now - self.began_at) / 2 < at + every);
+        (self.began_at, self.is_wanted) = (now, false);
+        self.early_at = is_first.then(|| now + SECOND_AFTER);
+        !is_quick
+    }
+
+    pub(super) const fn note_written(&mut self) {
+        self.recorded_at = Some(self.began_at);
+    }
+
+    /// How many seconds of writes the keepers lack at most, while rounds are `quick` and on time. It is a multiple of ten seconds.
+    pub(super) fn promise(&self, quick: Duration) -> Duration {
+        let lag = quick + self.ended_at.saturating_sub(self.began_at);
+        Duration::from_secs((lag.as_secs() / 10 + 1) * 10)
+    }
+
+    /// Whether the round that is under way has taken longer than a promise allows.
+    pub(super) fn is_overdue(&self, jobs: &mut Jobs, promise: Duration, now: Duration) -> bool {
+        jobs.is_due(self.began_at + promise, now)
+    }
+
+    /// Whether the driver has said that the round has reached standbys. Only these know their ancestors.
+    pub(super) const fn has_cost(&self) -> bool {
+        self.cost.is_some()
+    }
+
+    /// `snapshots`: those that the keepers have now.
+    pub(super) fn end(&mut self, mut snapshots: Vec<String>, is_recorded: bool, now: Duration) {
         let copied_at = (!snapshots.is_empty()).then_some(self.began_at);
+        snapshots.retain(|_| is_recorded);
         let before = std::mem::replace(&mut self.copied_at, copied_at);
         self.lag = copied_at.and(before).map(|at| now.saturating_sub(at));
         (self.unrecorded, self.ended_at) = (snapshots, now);
@@ -79,6 +129,15 @@ impl Schedule {
         });
         let factor = least.as_millis().div_ceil(every.as_millis().max(1)).max(1);
         every.saturating_mul(factor.try_into().unwrap_or(u32::MAX))
+    }
+
+    /// See [`pace::quick_interval`].
+    pub(super) fn quick_interval(
+        &self,
+        settings: &Copies,
+        percent: Option<u32>,
+    ) -> Option<Duration> {
+        pace::quick_interval(settings, percent, (self.pauses[1], self.cost?))
     }
 
     pub(super) fn next_at(&self, interval: Duration) -> Duration {

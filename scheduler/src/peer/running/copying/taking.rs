@@ -3,7 +3,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{
-    Jobs, Machine, Writers, health::Health, record_trouble, round::Round, schedule::Schedule,
+    Jobs, Machine, Writers,
+    health::Health,
+    parting::Parting,
+    record_trouble,
+    round::{Round, Unrecorded},
+    schedule::Schedule,
 };
 use crate::{
     observed::GroupReport,
@@ -35,9 +40,12 @@ const MIRROR_PATIENCE: [Duration; 3] = [
     Duration::from_secs(2),
 ];
 
-/// The groups of this node, by the names of their snapshots.
 #[derive(Debug, Default)]
-pub(super) struct Taking(BTreeMap<String, Held>);
+pub(super) struct Taking {
+    /// The groups of this node, by the names of their snapshots.
+    groups: BTreeMap<String, Held>,
+    parting: Parting,
+}
 
 /// A group of volumes on this node.
 #[derive(Debug)]
@@ -47,6 +55,7 @@ struct Held {
     generation: u64,
     schedule: Schedule,
     round: Option<Round>,
+    unrecorded: Unrecorded,
     health: Health,
     /// Set while this node gives the data up. Then no task may write to it.
     departure: Option<Departure>,
@@ -67,12 +76,12 @@ struct Departure {
 
 impl Taking {
     pub(super) fn schedule_of(&mut self, name: &str) -> Option<&mut Schedule> {
-        self.0.get_mut(name).map(|held| &mut held.schedule)
+        self.groups.get_mut(name).map(|held| &mut held.schedule)
     }
 
     pub(super) fn lag_of(&self, service: ServiceId) -> Option<Duration> {
         let own = self
-            .0
+            .groups
             .values()
             .filter(|held| held.group.slots.iter().any(|slot| slot.0 == service));
         own.filter_map(|held| held.schedule.lag).max()
@@ -80,19 +89,19 @@ impl Taking {
 
     /// The groups to whose volumes no task may write now.
     pub(super) fn frozen(&self) -> impl Iterator<Item = &Group> {
-        self.0
+        self.groups
             .values()
             .filter(|held| held.departure.is_some())
             .map(|held| &held.group)
     }
 
     pub(super) fn owes_last_copy(&self) -> bool {
-        self.0.values().any(Held::owes_last_copy)
+        self.groups.values().any(Held::owes_last_copy) || self.parting.owes_last_copy()
     }
 
     /// The leases that this node keeps until it has a last copy. If that fails, it might not get them again.
     pub(super) fn leases(&self) -> impl Iterator<Item = ServiceId> {
-        let uncopied = self.0.values().filter(|held| {
+        let uncopied = self.groups.values().filter(|held| {
             held.report.last_copies.is_empty() && !held.report.is_unreadable && !held.is_mirrored
         });
         uncopied
@@ -102,7 +111,7 @@ impl Taking {
 
     pub(super) fn reports(&self) -> Vec<(String, GroupReport)> {
         let notable = self
-            .0
+            .groups
             .iter()
             .filter(|(_, held)| held.report != GroupReport::default());
         notable
@@ -118,12 +127,14 @@ impl Taking {
         machine: &Machine,
         own: &[((SlotKey, Group, Copies), Writers)],
     ) {
-        let mut before = std::mem::take(&mut self.0);
+        self.parting.poll(known, out, jobs);
+        let mut before = std::mem::take(&mut self.groups);
         for (copied @ (slot, group, settings), writers) in own {
             let name = copies::name_of(&known.desired, slot, group);
             let mut held = before
                 .remove(&name)
                 .unwrap_or_else(|| Held::new(known, *slot, group));
+            let had_round = held.round.is_some();
             if (&held.group, held.generation) != (group, group.generation(&known.desired)) {
                 held.start_over(known, out, jobs);
                 record_trouble(&known.desired, out, &held.slot, None);
@@ -155,10 +166,19 @@ impl Taking {
                 true => held.make_last_copy(known, out, jobs, settings, *writers),
                 false => held.make_copies(known, out, jobs, settings, *writers),
             }
-            self.0.insert(name, held);
+            if !held.is_mirrored {
+                let has_begun = !had_round && held.round.is_some();
+                self.parting
+                    .remember(known, (slot, group, settings), !has_begun);
+            }
+            self.groups.insert(name, held);
         }
         for mut held in before.into_values() {
             held.start_over(known, out, jobs);
+            // After a move, others would take this for a failed restore.
+            if known.desired.catalog.services().contains_key(&held.slot.0) {
+                record_trouble(&known.desired, out, &held.slot, None);
+            }
         }
     }
 }
@@ -173,6 +193,7 @@ impl Held {
             generation: group.generation(&known.desired),
             schedule,
             round: None,
+            unrecorded: Unrecorded::default(),
             health: Health::default(),
             departure: None,
             failed_at: Duration::ZERO,
@@ -186,8 +207,9 @@ impl Held {
         if let Some(round) = self.round.take() {
             round.cancel(out, jobs);
         }
-        self.departure = None;
+        (self.departure, self.unrecorded) = (None, Unrecorded::default());
         self.report.last_copies.clear();
+        self.report.copied_within = Duration::ZERO;
         self.schedule.restart(known.clock.now.monotonic);
     }
 
@@ -273,23 +295,51 @@ impl Held {
             (&self.slot, &self.group, settings),
         );
         let service = desired.catalog.services().get(&self.slot.0);
-        let interval = self.schedule.interval(
-            settings.every,
-            service.and_then(|one| one.spec.pause_percent()),
-        );
+        let percent = service.and_then(|one| one.spec.pause_percent());
+        let interval = self.schedule.interval(settings.every, percent);
+        // The replicas of a mirror have all writes anyway.
+        let share_for_quick = percent.filter(|_| !self.is_mirrored);
         let is_slowed = interval > settings.every;
         self.report.slowed_to = if is_slowed { interval } else { Duration::ZERO };
-        if let Some(round) = self
+        self.schedule.note_writers(writers != Writers::Stopped, now);
+        if let Some(mut round) = self
             .round
             .take_if(|round| !round.advance(known, out, jobs, copied))
         {
+            if round.has_failed() {
+                self.schedule.note_cost(None);
+            }
+            let is_recorded;
+            (is_recorded, self.unrecorded) =
+                round.conclude(known, out, &self.group, self.schedule.has_cost());
+            let has_written = round.has_written;
+            if has_written {
+                self.schedule.note_written();
+            }
             let (made, trouble) = round.finish(known, out, copied);
             if trouble.is_some() && (made.is_empty() || !is_slowed) {
                 self.schedule.retry(now);
             }
-            self.schedule
-                .end(made.into_iter().map(|one| one.snapshot).collect(), now);
+            let snapshots = made.into_iter().map(|one| one.snapshot).collect();
+            self.schedule.end(snapshots, is_recorded, now);
             record_trouble(desired, out, &self.slot, trouble);
+            let quick = self.schedule.quick_interval(settings, share_for_quick);
+            let promise = quick
+                .map(|quick| self.schedule.promise(quick))
+                .unwrap_or_default();
+            // Each change goes to all nodes, so it gets shorter only with a record.
+            if has_written || promise.is_zero() || promise > self.report.copied_within {
+                self.report.copied_within = promise;
+            }
+        }
+        // The report would cross the uplink of a shop.
+        if desired.catalog.is_fleet()
+            || (self.round.is_some()
+                && self
+                    .schedule
+                    .is_overdue(jobs, self.report.copied_within, now))
+        {
+            self.report.copied_within = Duration::ZERO;
         }
         let recorded = copies::copies_of_group(desired, &self.group);
         for (_, record) in &recorded {
@@ -298,9 +348,13 @@ impl Held {
         let is_first = recorded.is_empty();
         self.schedule
             .note_setup(is_first && writers == Writers::SettingUp, now);
-        if self.round.is_none() && jobs.is_due(self.schedule.next_at(interval), now) {
-            self.schedule.begin(is_first, now);
-            self.round = Some(Round::new(known, &self.slot, &self.group));
+        let quick = self.schedule.quick_interval(settings, share_for_quick);
+        if self.round.is_none()
+            && jobs.is_due(self.schedule.next_at(quick.unwrap_or(interval)), now)
+        {
+            let is_recorded = self.schedule.begin(is_first, settings.every, now) || quick.is_none();
+            let round = Round::new(known, &self.slot, &self.group);
+            self.round = Some(round.after(std::mem::take(&mut self.unrecorded), is_recorded));
             jobs.is_due(now + Duration::from_millis(1), now);
         }
     }

@@ -28,9 +28,10 @@ impl Drained {
         }
     }
 
-    /// Notes where some data is. Returns when a drain has sent it there.
-    pub(crate) fn follow(&mut self, view: &ClusterView, data: &CopiedData) -> Option<u64> {
-        let is_drained = view.nodes.get(&view.this_node)?.spec.availability == Availability::Drain;
+    /// Notes where some data is. Returns whether a drain has sent it there.
+    pub(crate) fn follow(&mut self, view: &ClusterView, data: &CopiedData) -> bool {
+        let own = view.nodes.get(&view.this_node);
+        let is_drained = own.is_some_and(|node| node.spec.availability == Availability::Drain);
         if data.home == view.this_node.to_string() {
             self.here.insert(data.name.clone());
             if self.gone.remove(&data.name).is_some() {
@@ -45,8 +46,7 @@ impl Drained {
         }
         self.gone
             .get(&data.name)
-            .filter(|(node, _)| *node == data.home)
-            .map(|(_, at)| *at)
+            .is_some_and(|(node, _)| *node == data.home)
     }
 
     fn store(&self) {
