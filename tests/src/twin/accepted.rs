@@ -73,13 +73,13 @@ const LIST: &[Accepted] = &[
     },
     Accepted {
         name: "moved-data",
-        shoal: "While an app's data is on another machine, its folder is outdated, and edits there have no effect.",
+        shoal: "While an app's data is on another machine, its folder is read-only.",
         compose: "The folder is the data.",
-        reason: "The first machine may be down. [Commands warn you](apps.md#when-the-data-has-moved).",
-        covers: Covers::Difference(|moment, one| match one.aspect {
-            Aspect::Folder => moment.after.hold("away"),
-            Aspect::Config => moment.before.hold("away writable-config"),
-            _ => false,
+        reason: "Locks [don't reach the other machine](apps.md#when-the-data-has-moved).",
+        covers: Covers::Difference(|moment, one| {
+            let is_refused = one.aspect == Aspect::ExitStatus && moment.step == "edit-config";
+            (is_refused || one.aspect == Aspect::Config)
+                && moment.before.hold("away writable-config")
         }),
     },
     Accepted {

@@ -141,7 +141,7 @@ impl<'a> Side<'a> {
         self.was_unhealthy.fetch_or(is_unhealthy, Ordering::Relaxed);
     }
 
-    /// Everything that can be seen without starting a program.
+    /// Everything that can be seen without a command of Docker or Shoal.
     pub(crate) fn look(&self, facts: &Facts) -> (Sight, Option<Ledger>) {
         let (mut sight, engines) = (Sight::new(), self.in_engines());
         let describe = |all: &[Value]| {
@@ -176,7 +176,10 @@ impl<'a> Side<'a> {
             ..read(text, &acknowledged)
         });
         if facts.hold("folder") {
-            let text = fs::read_to_string(self.folder().join("data/ledger")).unwrap_or_default();
+            // Only its machine sees what is mounted on the folder.
+            let machine = self.first_machine().to_string();
+            let file = format!("/srv/{}/data/ledger", self.name);
+            let text = self.home.lab.run(&["run", &machine, "cat", &file]).out;
             let lost = ledger.as_ref().map_or(0, |one| one.lost.len());
             let is_current = read(&text, &acknowledged).lost.len() <= lost;
             let words = if is_current { "current" } else { "outdated" };

@@ -188,6 +188,21 @@ fn a_schedule_uses_only_its_own_repository() {
         app.sh("shoal backup schedule --off >&2; ls usb/repo/snapshots"),
         ""
     );
+
+    let options = "--every 24h --at 03:30 --keep-monthly 6 --second-repo second";
+    app.sh(&format!("printf '\\357\\273\\277p\\r\\n' >password; shoal backup schedule {options} --repo first --password-file password"));
+    app.soon("shoal backup schedule | grep -c 'The last backup is'", "1");
+    let said = app.sh("shoal backup schedule; shoal backup schedule --off");
+    assert!(
+        said.contains("at 03:30") && said.contains("6 monthly"),
+        "{said}"
+    );
+    for repository in ["first", "second"] {
+        let listed = app.sh(&format!(
+            "restic --no-cache -r {repository} -p password snapshots"
+        ));
+        assert!(listed.contains("complete=true"), "{listed}");
+    }
 }
 
 #[test]

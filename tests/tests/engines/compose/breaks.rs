@@ -73,8 +73,10 @@ fn a_pause_ends_without_the_agent_and_only_the_fence_ends_a_freeze() {
         "c -p nap ps --format '{{.Node}} {{.Status}}' | grep -c 'm[23] Up'",
         "1",
     );
-    let size = app.sh("wc -c <data/log");
+    // The folder will show the new machine's data. Another mount reaches its own files.
+    app.sh("mkdir ../below; mount --bind --make-private . ../below");
+    let size = app.sh("wc -c <../below/data/log");
     all("unblock", &["1"]);
     app.soon(&format!("test -e /proc/{process} || echo ended"), "ended");
-    assert_eq!(app.sh("wc -c <data/log"), size);
+    assert_eq!(app.sh("wc -c <../below/data/log"), size);
 }

@@ -157,8 +157,11 @@ volumes: {named: }");
         "shoal volume ls 2>&1 | grep -c 'replaced data that m1 had'",
         "1",
     );
-    // Only a folder that somebody has changed since its snapshot is kept.
-    app.sh("echo -n edit >>folder/f; shoal volume move safe_db 1 m1");
+    app.soon("cat folder/f /srv/media/f", "yy");
+    app.on(1, "touch file").refused(&["Read-only file system"]);
+    // Only a folder that somebody has changed since its snapshot is kept. Another mount reaches its old files.
+    app.sh("mkdir ../below; mount --bind . ../below; echo -n edit >>../below/folder/f; umount ../below");
+    app.sh("shoal volume move safe_db 1 m1");
     app.soon("cat folder/f file /srv/media/f folder.replaced-1/f ; ls -d file.replaced-* /srv/media/.shoal-* || true", "yyyxedit");
     assert_eq!(
         app.sh("shoal snapshot get $(shoal snapshot ls | awk '/replaced/ {print $1}') db:/media/f"),

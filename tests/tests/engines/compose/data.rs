@@ -25,22 +25,20 @@ volumes: {files: }",
     app.sh("echo 1 >data/sub/log");
     app.on(2, "mkdir -p data/sub; echo foreign >data/sub/log")
         .ok();
-    app.sh("shoal volume move notes_writer 1 m2");
+    app.sh("shoal volume move notes m2");
     app.soon(nodes, "3 m2 Up");
     assert_eq!(
         app.sh("c exec writer sh -c 'echo 2 >>/data/sub/log'; c exec reader cat /sub/log"),
         "1\n2"
     );
     assert_eq!(app.on(2, "cat data/sub/log").ok(), "foreign");
-    assert!(
-        app.on(1, "c ps")
-            .err
-            .contains("/srv/notes/data on m1 is outdated")
-    );
+    app.soon("echo $(cat data/sub/log) data*", "1 2 data");
+    app.on(1, "touch data/sub/log")
+        .refused(&["Read-only file system"]);
     let said = app.on(1, "c down").err;
     assert!(said.contains("shoal compose -p notes leave"), "{said}");
     app.on(1, "c -p renamed up -d")
-        .refused(&["/srv/notes/data is outdated", "on m2"]);
+        .refused(&["/srv/notes/data belongs to another project", "on m2"]);
     app.sh("c up -d; shoal volume move notes_writer 1 m1");
     app.soon(nodes, "3 m1 Up");
     assert_eq!(

@@ -37,22 +37,14 @@ fn an_app_returns_to_its_folder_and_is_upgraded_when_that_is_gone() {
     .ok();
     lab.run(&["boot", "1"]).ok();
     lab.run(&["mend", "1"]).ok();
-    app.soon(
-        "grep -c 'does not use /srv/shop/data' data.OUTDATED.txt",
-        "1",
-    );
-    assert!(
-        app.on(1, "c logs")
-            .err
-            .contains("/srv/shop/data on m1 is outdated")
-    );
+    app.soon("echo $(cat data/row) data*", "b data");
     let outdated = app.on(1, "c up -d </dev/null");
     assert!(outdated.err.contains("VERSION differs"), "{outdated:?}");
     outdated.refused(&["Nothing was changed"]);
     app.on(1, "c run --rm db true </dev/null")
         .refused(&["Nothing was changed"]);
-    app.soon("echo $(cat data/row) data*", "b data");
     app.soon(HOME, "m1");
+    app.soon("touch data/row; echo $(cat data/row) data*", "b data");
     app.soon(COPIED, "1");
 
     lab.run(&["kill", "1"]).ok();
