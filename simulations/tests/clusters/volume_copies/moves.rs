@@ -52,3 +52,22 @@ fn a_move_does_not_wait_long_for_a_slow_copy() {
     assert!(until(&mut world, SECOND * 30, |world| places(world) == [1]));
     assert!(writes(&world, 1).starts_with(&all));
 }
+
+#[test]
+fn the_files_of_the_old_home_win_over_a_copy_that_has_missed_the_last_round() {
+    for seed in 0..4 {
+        let mut world = with(&[DB], &[], 3, seed);
+        world.machines[2].refuses_rounds = true;
+        write(&mut world, 0, "data");
+        // The old home has told all others that its rounds fail.
+        pass(&mut world, SECOND * 15);
+        let (all, order) = (writes(&world, 0), move_to(&mut world, 0, Some(1)));
+        world.order(0, order);
+        assert!(until(&mut world, SECOND * 30, |world| places(world) == [1]));
+        world.cut_power(1);
+        world.machines[2].refuses_rounds = false;
+        shoal_sim::marks::expect("left-files-are-restored", || {
+            assert_goes_on_with(&mut world, &all);
+        });
+    }
+}

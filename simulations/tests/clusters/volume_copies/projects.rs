@@ -112,17 +112,19 @@ fn long_pauses_make_copies_rarer_and_users_are_told() {
             .sum::<usize>()
             / 2
     };
+    let long_pause = || Finding::Paused("db.1".to_owned(), SECOND * 2);
+    find(&mut world, 0, long_pause());
+    // A round may be under way.
+    pass(&mut world, SECOND * 2);
     let before = count(&world);
+    write(&mut world, 0, "data");
+    let is_on_time = until(&mut world, SECOND * 12, |world| count(world) > before);
+    assert!(is_on_time, "one long pause changes nothing");
     for _ in 0..100 {
-        find(
-            &mut world,
-            0,
-            Finding::Paused("db.1".to_owned(), SECOND * 2),
-        );
+        find(&mut world, 0, long_pause());
         write(&mut world, 0, "data");
         pass(&mut world, SECOND * 9);
     }
-    // The round after the first long pause is still on time.
     assert_eq!(count(&world) - before, 5);
     assert_warns(&mut world, 2, "copied only every 3m20s");
     find(&mut world, 0, Finding::CopyWanted("db.1".to_owned()));
@@ -264,5 +266,30 @@ fn a_database_stops_after_its_app_in_a_move_and_in_a_drain() {
             old().count() == 0 && world.runs_exactly("web", 1)
         });
         assert!(has_moved, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_death_loses_ten_seconds_although_few_rounds_are_recorded() {
+    for seed in 0..4 {
+        let mut world = with(&[DB], &[("every", "1m"), ("pause_share", "1%")], 3, seed);
+        let mut recorded = std::collections::BTreeSet::new();
+        for _ in 0..200 + 13 * seed {
+            write(&mut world, 0, "data");
+            pass(&mut world, SECOND);
+            let newest = copies(&mut world, 1)
+                .kept
+                .into_iter()
+                .map(|copy| copy.taken_at);
+            recorded.insert(newest.max());
+        }
+        assert!(recorded.len() <= 6, "seed {seed}: {recorded:?}");
+        let all = writes(&world, 0);
+        world.cut_power(0);
+        let new = restored(&mut world, SECOND * 40);
+        assert!(
+            writes(&world, new).starts_with(&all[..all.len() - 10]),
+            "seed {seed}"
+        );
     }
 }

@@ -80,10 +80,11 @@ fn a_stale_home_catches_up_while_its_task_has_the_lease() {
 #[test]
 fn a_stale_replica_does_not_keep_a_volume_from_its_copies() {
     use shoal_sim::fuzz::{self, Case, Feature};
-    let case = Case::of(205_047);
-    let mut features = Feature::drawn(&case);
-    features
-        .retain(|one| ![Feature::Dependencies, Feature::Breaks, Feature::Projects].contains(one));
+    let case = Case {
+        machines: Some(3),
+        ..Case::of(52)
+    };
+    let features = Feature::drawn(&case);
     let explored = marks::expect("stale-replica-lists-a-volume", || {
         fuzz::explore(&case, &features)
     });
