@@ -32,7 +32,7 @@ pub(crate) struct RestoreArgs {
     /// Id of the backup [default: the newest complete one]
     backup: Option<String>,
     /// Restore only this app or service, with its volumes, networks, secrets and configs; may be given several times
-    #[arg(long = "app", visible_alias = "service", value_name = "NAME")]
+    #[arg(long = "service", visible_alias = "app", value_name = "NAME")]
     services: Vec<String>,
     /// Node that gets all volumes [default: a volume's current node, or else the one with the same hostname]
     #[arg(long)]
