@@ -192,3 +192,29 @@ fn a_copy_that_failed_on_a_former_home_is_no_trouble_after_a_move() {
     let after = copies(&mut world, 0);
     assert_eq!((after.kept.len(), after.troubles), (2, Vec::new()));
 }
+
+#[test]
+fn the_copy_of_a_keeper_that_stands_in_counts_as_newer_than_the_others_of_its_round() {
+    for seed in 0..4 {
+        let mut world = with(&[DB], &[], 5, seed);
+        let has = |world: &World, machine: usize, all: &[TaskId]| {
+            let mut kept = world.machines[machine].snapshots.values();
+            kept.any(|one| one["data"].writes == all)
+        };
+        let keepers = Vec::from_iter((1..5).filter(|one| has(&world, *one, &writes(&world, 0))));
+        world.runtime.copy = SECOND * 2..=SECOND * 2;
+        world.machines[keepers[usize::from(seed % 2 == 0)]].refuses_rounds = true;
+        write(&mut world, 0, "data");
+        let (first, steady) = (writes(&world, 0), keepers[1 - usize::from(seed % 2 == 0)]);
+        assert!(until(&mut world, SECOND * 30, |world| has(
+            world, steady, &first
+        )));
+        write(&mut world, 0, "data");
+        let all = writes(&world, 0);
+        pass(&mut world, SECOND * 4);
+        assert!((1..5).any(|one| has(&world, one, &all)) && !has(&world, steady, &all));
+        world.cut_power(0);
+        let home = restored(&mut world, SECOND * 120);
+        assert!(writes(&world, home).starts_with(&all), "seed {seed}");
+    }
+}

@@ -165,7 +165,11 @@ impl Round {
                 None => self.jobs.push((ticket, keeper, copy)),
             }
         }
-        if self.jobs.is_empty() {
+        if self.jobs.is_empty() && self.served.len() < settings.count && !self.waiting.is_empty() {
+            // The tasks have written on, so a keeper that stands in gets newer data than the others.
+            if !self.served.is_empty() {
+                self.number = self.number.saturating_add(1);
+            }
             while self.served.len() + self.jobs.len() < settings.count
                 && let Some(keeper) = self.waiting.pop()
             {
