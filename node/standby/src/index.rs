@@ -17,6 +17,7 @@ use crate::{
     blocks::{self, BLOCK_BYTES, HOLE, WINDOW, WINDOW_BLOCKS, within_window},
     entry::Entry,
     message::{decode, encode},
+    open_indexes,
 };
 
 type Bytes = &'static [u8];
@@ -75,10 +76,12 @@ fn window_key(file: u64, window: u64) -> Vec<u8> {
 impl Index {
     /// Creates it if necessary.
     pub(crate) fn open(path: &Path) -> Result<Self, Error> {
-        let database = Database::builder()
-            .set_cache_size(CACHE_BYTES)
-            .create(path)
-            .map_err(broken)?;
+        let database = match open_indexes::take(path) {
+            Some(database) => database,
+            None => (Database::builder().set_cache_size(CACHE_BYTES))
+                .create(path)
+                .map_err(broken)?,
+        };
         let mut index = Self {
             transaction: Some(database.begin_write().map_err(broken)?),
             database,
@@ -86,6 +89,13 @@ impl Index {
         };
         index.head = index.get(b"h")?.unwrap_or_default();
         Ok(index)
+    }
+
+    /// Drops what is not committed, and leaves the database to the next round.
+    pub(crate) fn keep_open(self, path: &Path) {
+        if self.transaction.is_some_and(|open| open.abort().is_ok()) {
+            open_indexes::keep(path, self.database);
+        }
     }
 
     pub(crate) fn commit(&mut self) -> Result<(), Error> {

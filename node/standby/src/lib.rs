@@ -23,6 +23,7 @@ mod index;
 mod journal;
 mod link;
 mod message;
+mod open_indexes;
 mod receiving;
 mod sending;
 mod standby;
@@ -32,6 +33,8 @@ pub use checking::{Aliases, Cursor};
 pub use error::Error;
 pub use link::{Baseline, Link};
 pub use message::Round;
+#[doc(hidden)]
+pub use open_indexes::close_idle_indexes;
 pub use receiving::Keeper;
 pub use sending::{Outcome, Pass, Sender};
 pub use standby::Standby;

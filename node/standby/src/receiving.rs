@@ -114,6 +114,10 @@ impl Standby {
                 .and_then(|()| message::read(input))
             {
                 Err(Error::Disconnected) if !session.part.is_empty() => return session.seal(None),
+                Err(Error::Disconnected) => {
+                    self.keep_open(session.index);
+                    return Ok(());
+                }
                 next => request = next?,
             }
         }

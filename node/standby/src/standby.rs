@@ -21,6 +21,7 @@ use crate::{
     folder::{self, flush_name},
     index::Index,
     journal::Journal,
+    open_indexes,
 };
 
 const ROUND: &str = "round.json";
@@ -64,6 +65,10 @@ impl Standby {
             .filter(|found| found.len() > 0)
             .ok_or_else(|| Error::Index("it is missing".to_owned()))?;
         Index::open(&self.0.join(INDEX))
+    }
+
+    pub(crate) fn keep_open(&self, index: Index) {
+        index.keep_open(&self.0.join(INDEX));
     }
 
     /// The last round that was applied.
@@ -123,6 +128,7 @@ impl Standby {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        drop(open_indexes::take(&self.0.join(name)));
         folder::remove(&self.0.join(name))?;
         flush_name(&self.0.join(name))
     }

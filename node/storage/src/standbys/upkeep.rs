@@ -252,6 +252,8 @@ fn has_volumes(shared: &Shared, names: &[String]) -> bool {
 
 /// Frees the memory and the room of data that has got another home or other keepers.
 pub(crate) async fn remove_unused(shared: &Shared) {
+    // This fails if the agent is stopping.
+    let _ = tokio::task::spawn_blocking(shoal_standby::close_idle_indexes).await;
     locked(&shared.standbys.baselines)
         .retain(|(name, _), _| shared.home_of(name) == Some(shared.me()));
     for held in shared.all_standbys().await {
