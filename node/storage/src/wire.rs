@@ -75,6 +75,9 @@ pub(crate) struct RoundOffer {
     /// Set if the home can wait long, because it holds up no other keeper.
     #[serde(default)]
     pub(crate) is_patient: bool,
+    /// Set if an app is down until the round has ended.
+    #[serde(default)]
+    pub(crate) is_awaited: bool,
 }
 
 impl RoundOffer {

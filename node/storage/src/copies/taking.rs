@@ -141,6 +141,8 @@ pub(super) async fn take(
     let (taken, pause, burden) = match reserve(shared, &jobs[0]).await {
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
+            subject.is_awaited = has_planned_work(shared, slot)
+                && subject.writers().await.is_ok_and(|all| all.is_empty());
             let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
             let is_unchanged = taken
                 .as_ref()
@@ -186,6 +188,13 @@ pub(super) async fn take(
         locked(&shared.long_pauses).remove(slot);
     }
     results
+}
+
+/// Whether the data of a slot moves, or its app has an operation.
+fn has_planned_work(shared: &Shared, slot: &str) -> bool {
+    let overview = shared.overview.borrow();
+    let own = overview.copied.iter().filter(|one| one.name == slot);
+    (own.flat_map(|one| &one.services)).any(|id| overview.planned.services.contains(id))
 }
 
 /// Tells all nodes whether the copies are up to date. That is a write to all disks, so a short lull does not count.
@@ -283,15 +292,16 @@ async fn take_now(
         }
         _ => format!("{}/{}", shared.current_key(&job.slot).await?, job.slot),
     };
-    if request.is_none() {
-        await_setup(subject, job).await?;
-    }
     // The parts of a user's snapshot wait for each other.
-    let _turn = match request {
-        Some(_) => None,
-        None => shared.budget.round().await,
+    let is_routine = request.is_none() && !subject.is_awaited;
+    let _turn = match is_routine {
+        true => {
+            await_setup(subject, job).await?;
+            shared.budget.round().await
+        }
+        false => None,
     };
-    if request.is_none() && shared.uses_standbys() {
+    if is_routine && shared.uses_standbys() {
         super::lagging::catch_up(subject, &name, jobs, &care, settings.every).await;
     }
     let mut done = match shared.uses_standbys() {

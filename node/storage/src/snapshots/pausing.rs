@@ -55,7 +55,8 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(crate) volumes: Vec<(String, PathBuf)>,
     /// Set if other snapshots must be from the same moment.
     pub(crate) seat: Option<Seat>,
-
+    /// Whether an app is down until this work has ended.
+    pub(crate) is_awaited: bool,
     /// Whether the engine did not answer, so that no task can be paused.
     pub(crate) lacks_engine: bool,
     /// For how long tasks were paused so far.
@@ -83,7 +84,7 @@ impl<'a> ReservedVolumes<'a> {
             shared,
             volumes,
             seat: None,
-
+            is_awaited: false,
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
             read_for: Mutex::default(),

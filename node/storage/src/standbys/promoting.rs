@@ -108,6 +108,7 @@ pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<b
         data: round.data,
         continues: round.number,
         is_patient: false,
+        is_awaited: true,
     };
     if !session.connect(&[to], &offer, 0).await.remove(0)? {
         return Err(CopyFailure::lasting(format!(

@@ -63,6 +63,7 @@ impl<'a> ReservedVolumes<'a> {
             data,
             continues: round,
             is_patient,
+            is_awaited: self.is_awaited,
         };
         let welcomes = session.connect(keepers, &offer, rate).await;
         Ok((session, welcomes))
@@ -80,7 +81,8 @@ impl<'a> ReservedVolumes<'a> {
             .rsplit_once('.')
             .unwrap_or_default()
             .0;
-        let may_settle = !must_meet && !self.shared.is_stopped_for_snapshot(service);
+        let may_settle =
+            !must_meet && !self.is_awaited && !self.shared.is_stopped_for_snapshot(service);
         if may_settle && session.outcome.has_changes && self.writers().await?.is_empty() {
             // A former home can then tell that it has nothing newer than this round.
             sleep(SETTLE).await;
@@ -291,12 +293,13 @@ pub(crate) async fn for_move(
     copy: &VolumeCopy,
     tell_progress: &(impl Fn(u64, u64) + Sync),
 ) -> Result<Moved, CopyFailure> {
-    let subject = ReservedVolumes::reserve(
+    let mut subject = ReservedVolumes::reserve(
         shared,
         &Vec::from_iter(copy.volumes.iter().map(|one| one.name.clone())),
         WAIT_MAX,
     )
     .await?;
+    subject.is_awaited = copy.is_last;
     let data = copy
         .volumes
         .iter()

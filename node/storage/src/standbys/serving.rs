@@ -63,7 +63,7 @@ pub(crate) async fn serve(
     mut send: SendStream,
     recv: RecvStream,
 ) {
-    let stop = shared.stop.child_token();
+    let (stop, priority) = (shared.stop.child_token(), Priority::of(offer.is_awaited));
     let preparing = async {
         let serving = Serving {
             shared: shared.clone(),
@@ -117,7 +117,7 @@ pub(crate) async fn serve(
         threads::blocking((recv, send), &stop, Arc::new(Duration::MAX.into())),
     );
     match held
-        .work(shared, (lock, Priority::Low), move |standby| {
+        .work(shared, (lock, priority), move |standby| {
             standby.receive(&mut input, &mut output, &serving)
         })
         .await
@@ -173,9 +173,11 @@ impl Serving {
         }
         let index = if held.standby.is_ready() {
             let keeper = self.clone();
-            held.work(shared, (index, Priority::Low), move |_| keeper.apply())
-                .await?
-                .0
+            held.work(shared, (index, Priority::of(offer.is_awaited)), move |_| {
+                keeper.apply()
+            })
+            .await?
+            .0
         } else {
             let locks = (index, held.files.clone().lock_owned().await);
             let ((index, _), ()) = held

@@ -51,6 +51,7 @@ pub(crate) struct Session<'a> {
     pub(crate) progress: Arc<AtomicU64>,
     /// The processor time of all passes.
     processor: Duration,
+    priority: Priority,
     patience: Arc<std::sync::Mutex<Duration>>,
     stop: CancellationToken,
     _stops: DropGuard,
@@ -101,6 +102,7 @@ impl<'a> Session<'a> {
             outcome: Outcome::default(),
             progress: Arc::default(),
             processor: Duration::ZERO,
+            priority: Priority::Low,
             patience: Arc::new(PATIENCE.into()),
             _stops: stop.clone().drop_guard(),
             stop,
@@ -163,7 +165,9 @@ impl<'a> Session<'a> {
         offer: &RoundOffer,
         rate: u64,
     ) -> Vec<Result<bool, CopyFailure>> {
+        self.priority = Priority::of(offer.is_awaited);
         let (shared, stop, patience) = (self.shared, &self.stop, &self.patience);
+        let priority = self.priority;
         let connecting = keepers.iter().copied().map(|node| async move {
             let mut call = Call::open(shared, node, &Request::Round(offer.clone())).await?;
             let welcome =
@@ -179,7 +183,7 @@ impl<'a> Session<'a> {
             let (baseline, _) = locked(&shared.standbys.baselines)
                 .remove(&(offer.name.clone(), node))
                 .unwrap_or_default();
-            let link = threads::run(Priority::Low, || {
+            let link = threads::run(priority, || {
                 Ok(Link::open(Box::new(input), Box::new(output), baseline))
             })
             .await;
@@ -262,7 +266,7 @@ impl<'a> Session<'a> {
         let priority;
         (priority, *locked(&self.patience)) = match pass {
             Pass::Paused(_) => (Priority::High, PAUSED_PATIENCE),
-            _ => (Priority::Low, PATIENCE),
+            _ => (self.priority, PATIENCE),
         };
         let passing = threads::run(priority, move || {
             let mut sender = Sender {
@@ -309,7 +313,7 @@ impl<'a> Session<'a> {
                     .map(|round| for_keeper(round, node, before, &self.recorded));
                 (
                     node,
-                    threads::run(Priority::Low, move || {
+                    threads::run(self.priority, move || {
                         round.into_iter().for_each(|round| link.commit(round));
                         Ok((link.round().map(|round| round.id.clone()), link.close()?))
                     }),

@@ -23,6 +23,12 @@ pub(super) enum Priority {
     High,
 }
 
+impl Priority {
+    pub(super) const fn of(is_awaited: bool) -> Self {
+        if is_awaited { Self::High } else { Self::Low }
+    }
+}
+
 /// The work goes on if the result is dropped.
 pub(super) fn run<T: Send + 'static>(
     priority: Priority,
