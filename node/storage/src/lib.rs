@@ -46,6 +46,7 @@ mod standbys;
 mod stop_order;
 pub mod store;
 mod survey;
+mod tickets;
 mod turns;
 mod upkeep;
 pub mod vault;
@@ -55,7 +56,6 @@ mod write_probe;
 mod zones;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -84,12 +84,12 @@ use shoal_scheduler::{
 pub use survey::{Estimate, FoundVolume};
 use tokio::{
     runtime::Handle,
-    sync::{Semaphore, mpsc, watch},
+    sync::{mpsc, watch},
 };
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use self::{sending::Copied, standbys::replacing, turns::Turns, wire::Request};
+use self::{standbys::replacing, turns::Turns, wire::Request};
 use crate::{calls::Calls, images::ImageServer, vault::Vault};
 
 /// The maximum number of findings that wait for the peer.
@@ -148,48 +148,34 @@ struct Shared {
     threads: Handle,
     /// Cancelled when the agent stops.
     stop: CancellationToken,
-    /// The copies and the jobs with snapshots that are under way.
-    copies: Mutex<BTreeMap<Ticket, CancellationToken>>,
-    /// What the last copy has left on the other node, for the copy that follows it.
-    copied: Mutex<Option<Copied>>,
-    /// When the partial copies of arriving volumes were last flushed, by the wall clock and the monotonic one.
-    flushed: Mutex<BTreeMap<String, (std::time::Duration, std::time::Instant)>>,
-    served: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
-    budget: budget::Budget,
-    inquiries: inquiries::Inquiries,
-    /// Held during a drill.
-    drilling: tokio::sync::Mutex<()>,
-    standbys: standbys::Standbys,
-    quiet: copies::quiet::Quiet,
-    /// For each slot and keeper: the id of the last snapshot, and the files that it has.
-    stored: Mutex<BTreeMap<(String, NodeId), (String, files::Fingerprint)>>,
-    /// For each repository on this node: how many snapshots were left when it was last tidied.
-    lasting: Mutex<BTreeMap<String, usize>>,
-    /// The volumes that a snapshot reads, those that a restore fills, and the repositories that are tidied.
-    reserved: Mutex<BTreeSet<String>>,
-    /// The containers in which the command before a snapshot runs.
-    commanded: Arc<Mutex<BTreeSet<String>>>,
-    /// The slots whose last snapshot needed too long a pause.
-    long_pauses: Mutex<BTreeMap<String, copies::taking::LongPause>>,
-
-    /// The images of mirrored volumes, by their names.
-    mirrored: Mutex<BTreeMap<String, Arc<mirrored::Mirror>>>,
-    creating_key: tokio::sync::Mutex<()>,
-    turns: Turns,
     overview: watch::Sender<DataOverview>,
     findings: mpsc::Sender<Finding>,
     /// The other end, until the agent takes it.
     unread_findings: Mutex<Option<mpsc::Receiver<Finding>>>,
-    /// The users who wait for the next copy of a slot.
-    requests: Mutex<BTreeMap<String, copies::taking::Waiting>>,
+
+    // Only the module of each part can see its state.
+    applied_edits: edits::Applied,
+    bad_files: watching::BadFiles,
+    budget: budget::Budget,
+    commanded: snapshots::pausing::Commanded,
+    copied: sending::LastCopy,
+    creating_key: snapshots::keys::Creation,
+    drilling: drills::Drilling,
+    excluding: excluding::Excluding,
+    flushed: receiving::Flushes,
+    inquiries: inquiries::Inquiries,
+    lasting: snapshots::keeping::Lasting,
     meetings: snapshots::meeting::Meetings,
-    /// The folder in which the engine keeps its volumes.
-    volumes_folder: Mutex<Option<PathBuf>>,
-    /// The volumes that a copy could not read, each with the file that has failed.
-    bad_files: Mutex<BTreeMap<String, PathBuf>>,
-    watched_mounts: tokio::sync::Mutex<Vec<edits::watched::Watched>>,
-    /// The ids of the edits that this node's tasks have.
-    applied_edits: watch::Sender<BTreeSet<String>>,
+    mirrored: mirrored::Mirrors,
+    reserved: reservation::Reserved,
+    served: serving::Permits,
+    standbys: standbys::Standbys,
+    stored: copies::packed::Stored,
+    taking: copies::taking::Taking,
+    tickets: tickets::Tickets,
+    turns: Turns,
+    volumes_folder: locating::VolumesFolder,
+    watched_mounts: edits::publishing::WatchedMounts,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -207,11 +193,10 @@ impl Storage {
             overview: Default::default(),
             findings,
             unread_findings: Mutex::new(Some(unread_findings)),
-            requests: Mutex::default(),
             meetings: Default::default(),
-            volumes_folder: Mutex::new(locating::noted_folder(&settings.data_dir)),
-            bad_files: Mutex::default(),
-            watched_mounts: edits::publishing::load(&settings.data_dir).into(),
+            volumes_folder: locating::VolumesFolder::load(&settings.data_dir),
+            bad_files: Default::default(),
+            watched_mounts: edits::publishing::WatchedMounts::load(&settings.data_dir),
             applied_edits: Default::default(),
             engine: settings.engine,
             calls: settings.calls,
@@ -226,21 +211,21 @@ impl Storage {
             report: Default::default(),
 
             stop: stop.clone(),
-            copies: Mutex::default(),
-            copied: Mutex::default(),
-            flushed: Mutex::default(),
-            served: Mutex::default(),
+            tickets: Default::default(),
+            copied: Default::default(),
+            flushed: Default::default(),
+            served: Default::default(),
             budget: Default::default(),
             inquiries: Default::default(),
             drilling: Default::default(),
             standbys: Default::default(),
-            quiet: Default::default(),
-            stored: Mutex::default(),
-            lasting: Mutex::default(),
-            reserved: Mutex::default(),
-            commanded: Arc::default(),
-            long_pauses: Mutex::default(),
-            mirrored: Mutex::default(),
+            taking: Default::default(),
+            excluding: Default::default(),
+            stored: Default::default(),
+            lasting: Default::default(),
+            reserved: Default::default(),
+            commanded: Default::default(),
+            mirrored: Default::default(),
             creating_key: Default::default(),
             turns: Turns::default(),
         });
@@ -344,12 +329,11 @@ impl Storage {
             let (tickets, jobs): (Vec<_>, Vec<_>) = together.iter().cloned().unzip();
             let (shared, cancelled, inputs) =
                 (self.0.clone(), self.0.stop.child_token(), inputs.clone());
-            locked(&shared.copies)
-                .extend(tickets.iter().map(|ticket| (*ticket, cancelled.clone())));
+            shared.tickets.begin(&tickets, &cancelled);
             let work = async move {
                 for (ticket, result) in tickets.into_iter().zip(copies::work(&shared, &jobs).await)
                 {
-                    locked(&shared.copies).remove(&ticket);
+                    shared.tickets.end(ticket);
                     // This fails if the agent is stopping.
                     let _ = inputs.send(Input::Snapshot { ticket, result }).await;
                 }
@@ -384,7 +368,7 @@ impl Storage {
     pub fn copy(&self, copy: VolumeCopy, inputs: mpsc::Sender<Input>) {
         let (shared, ticket) = (self.0.clone(), copy.ticket);
         let cancelled = shared.stop.child_token();
-        locked(&shared.copies).insert(ticket, cancelled.clone());
+        shared.tickets.begin(&[ticket], &cancelled);
         let work = async move {
             let tell_progress = |bytes_done, bytes| {
                 let news = CopyNews::Progress { bytes_done, bytes };
@@ -395,7 +379,7 @@ impl Storage {
                 Ok(()) => CopyNews::Done,
                 Err(failure) => CopyNews::Failed(failure),
             };
-            locked(&shared.copies).remove(&ticket);
+            shared.tickets.end(ticket);
             // This fails if the agent is stopping.
             let _ = inputs.send(Input::Copy { ticket, news }).await;
         };
@@ -406,7 +390,7 @@ impl Storage {
 
     /// Ends a copy or a job with snapshots, if it is still under way.
     pub fn cancel(&self, ticket: Ticket) {
-        if let Some(copy) = locked(&self.0.copies).remove(&ticket) {
+        if let Some(copy) = self.0.tickets.end(ticket) {
             copy.cancel();
         }
     }

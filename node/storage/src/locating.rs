@@ -3,6 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::Mutex,
 };
 
 use shoal_runtime::docker::{EngineRefusal, LocalVolume};
@@ -18,6 +19,15 @@ use crate::{Shared, locked};
 const NOTE: &str = "engine-volumes";
 /// Docker and Podman keep the files of a volume in this folder, below one with the volume's name.
 const DATA: &str = "_data";
+
+/// The folder in which the engine keeps its volumes.
+pub(crate) struct VolumesFolder(Mutex<Option<PathBuf>>);
+
+impl VolumesFolder {
+    pub(crate) fn load(data_dir: &Path) -> Self {
+        Self(Mutex::new(noted_folder(data_dir)))
+    }
+}
 
 pub(crate) fn noted_folder(data_dir: &Path) -> Option<PathBuf> {
     let noted = PathBuf::from(fs::read_to_string(data_dir.join(NOTE)).ok()?);
@@ -48,7 +58,7 @@ impl Shared {
     }
 
     fn note_folder(&self, folder: &Path) {
-        if locked(&self.volumes_folder)
+        if locked(&self.volumes_folder.0)
             .replace(folder.to_owned())
             .as_deref()
             != Some(folder)
@@ -63,7 +73,7 @@ impl Shared {
 
     /// Where a volume is, if it exists. This neither asks the engine nor touches the disk.
     pub(crate) fn expected_volume(&self, name: &str) -> Option<LocalVolume> {
-        let folder = locked(&self.volumes_folder)
+        let folder = locked(&self.volumes_folder.0)
             .clone()
             .filter(|_| !name.contains('/') && !name.starts_with('.'))?;
         Some(LocalVolume {
@@ -139,7 +149,7 @@ impl Shared {
 
     /// The engine's folder, if it is known.
     pub(crate) async fn engine_folder(&self) -> Option<PathBuf> {
-        let known = locked(&self.volumes_folder).clone();
+        let known = locked(&self.volumes_folder.0).clone();
         match known {
             Some(folder) => folder.parent().map(Path::to_owned),
             None => {

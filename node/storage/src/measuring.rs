@@ -57,7 +57,7 @@ fn has_passing_use(shared: &Shared) -> bool {
         .tasks
         .values()
         .filter(|task| task.node == view.this_node);
-    own.any(|task| task.report.state == TaskState::Starting) || shared.drilling.try_lock().is_err()
+    own.any(|task| task.report.state == TaskState::Starting) || shared.drilling.is_under_way()
 }
 
 /// The cache that ZFS gives back under pressure. The kernel does not count it as available.

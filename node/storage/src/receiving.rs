@@ -4,6 +4,7 @@ use std::{
     collections::HashMap,
     fs, io,
     path::Path,
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
@@ -22,6 +23,10 @@ use super::{
     survey::PARTIAL_LABEL,
     wire::{self, Offered},
 };
+
+/// When the partial copies of arriving volumes were last flushed, by the wall clock and the monotonic one.
+#[derive(Default)]
+pub(crate) struct Flushes(Mutex<HashMap<String, (Duration, Instant)>>);
 
 /// Serves the requests of one other node.
 pub(super) struct Receiver<'a> {
@@ -65,7 +70,7 @@ impl Receiver<'_> {
                 .create_volume(&self.partial_name(name), labels)
                 .await;
             let partial = partial.map_err(|refusal| shared.engine_failure(refusal))?;
-            locked(&shared.flushed).remove(&partial.name);
+            locked(&shared.flushed.0).remove(&partial.name);
             // A crash may have come in the middle of `swap`.
             fs::create_dir_all(&partial.data).map_err(failure)?;
             let is_new = files::is_empty(&partial.data).map_err(failure)?;
@@ -192,14 +197,14 @@ impl Receiver<'_> {
     /// Flushes what has changed in a partial copy since the last call.
     async fn flush(&self, partial: &LocalVolume) -> Result<(), CopyFailure> {
         let (folder, now) = (partial.data.clone(), (wall_time::now(), Instant::now()));
-        let last = locked(&self.shared.flushed).remove(&partial.name);
+        let last = locked(&self.shared.flushed.0).remove(&partial.name);
         // The clock may have been set back since.
         let since = last.map_or(Duration::ZERO, |(wall, at)| {
             wall.min(now.0.saturating_sub(at.elapsed()))
         });
         let flushed = files::blocking(move || flush::changes(&folder, since)).await;
         flushed.map_err(|error| self.shared.file_failure(&partial.name, &error))?;
-        locked(&self.shared.flushed).insert(partial.name.clone(), now);
+        locked(&self.shared.flushed.0).insert(partial.name.clone(), now);
         Ok(())
     }
 
@@ -232,7 +237,7 @@ impl Receiver<'_> {
             let failure = |error| shared.file_failure(name, &error);
             let partial = shared.existing(&self.partial_name(name)).await?;
             self.flush(&partial).await?;
-            locked(&shared.flushed).remove(&partial.name);
+            locked(&shared.flushed.0).remove(&partial.name);
             let is_outdated = self.check_replaceable(offered).await?.is_some();
             let real = shared
                 .engine

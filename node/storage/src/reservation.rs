@@ -1,10 +1,18 @@
 //! Lets only one snapshot or restore at a time work with a volume.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{Shared, locked};
+
+/// The volumes that a snapshot reads, those that a restore fills, and the repositories that are tidied.
+#[derive(Default)]
+pub(crate) struct Reserved(Mutex<BTreeSet<String>>);
 
 /// The volumes are free again when this is dropped.
 pub(super) struct Reservation<'a> {
@@ -20,7 +28,7 @@ impl<'a> Reservation<'a> {
         limit: Duration,
     ) -> Result<Self, CopyFailure> {
         let reserve = || {
-            let mut reserved = locked(&shared.reserved);
+            let mut reserved = locked(&shared.reserved.0);
             let is_free = !names.iter().any(|name| reserved.contains(name));
             reserved.extend(names.iter().filter(|_| is_free).cloned());
             is_free
@@ -44,6 +52,6 @@ impl<'a> Reservation<'a> {
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        locked(&self.shared.reserved).retain(|name| !self.names.contains(name));
+        locked(&self.shared.reserved.0).retain(|name| !self.names.contains(name));
     }
 }

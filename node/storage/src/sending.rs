@@ -6,7 +6,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -40,8 +40,12 @@ const SLOW_BYTES_PER_SECOND: u64 = 1 << 20;
 /// The time between two reports of the progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
+/// What the last copy has left on the other node, for the copy that follows it.
+#[derive(Default)]
+pub(crate) struct LastCopy(Mutex<Option<Copied>>);
+
 /// Copies that another node has, each with the checkpoint before its last complete pass.
-pub(super) struct Copied {
+struct Copied {
     to: NodeId,
     volumes: Vec<MovedVolume>,
     checkpoints: Vec<Arc<Checkpoint>>,
@@ -62,7 +66,7 @@ pub(super) async fn copy(
     tell_progress: &(impl Fn(u64, u64) + Sync),
 ) -> Result<(), CopyFailure> {
     let sender = Sender::new(shared, copy).await?;
-    let earlier = locked(&shared.copied).take();
+    let earlier = locked(&shared.copied.0).take();
     let has_used_rsync = copy.is_last
         && earlier
             .as_ref()
@@ -90,7 +94,7 @@ pub(super) async fn copy(
     };
     // Check again now: a writer that is not a task would make the last pass fail, after the tasks have stopped.
     sender.check_writers().await?;
-    *locked(&shared.copied) = Some(Copied {
+    *locked(&shared.copied.0) = Some(Copied {
         to: copy.to,
         volumes: copy.volumes.clone(),
         checkpoints,
@@ -116,7 +120,7 @@ pub(super) async fn copy_once(
     };
     let sender = Sender::new(shared, &copy).await?;
     // This pass changes the partial copies, so a move must compare them in full.
-    locked(&shared.copied).take_if(|earlier| earlier.to == to);
+    locked(&shared.copied.0).take_if(|earlier| earlier.to == to);
     sender.offer().await?;
     match is_last {
         true => sender.finish(&[]).await,

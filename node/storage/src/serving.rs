@@ -1,6 +1,9 @@
 //! Serves the requests of other nodes: takes their volumes, and answers questions about this machine's.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
 
 use shoal_membership::NodeId;
 use shoal_net::{RecvStream, SendStream, StreamHeader};
@@ -25,6 +28,10 @@ use super::{
 /// is one.
 const SERVED_MAX: usize = 64;
 
+/// The permits for the requests of each other node.
+#[derive(Default)]
+pub(crate) struct Permits(Mutex<BTreeMap<NodeId, Arc<Semaphore>>>);
+
 impl Storage {
     /// Serves a stream of another node if it is about volumes. Gives any other stream back.
     pub fn serve(
@@ -39,7 +46,7 @@ impl Storage {
         }
         let (shared, request) = (self.0.clone(), Request::of(header));
         let permits = || Arc::new(Semaphore::new(SERVED_MAX));
-        let permits = locked(&shared.served)
+        let permits = locked(&shared.served.0)
             .entry(from)
             .or_insert_with(permits)
             .clone();
@@ -183,6 +190,9 @@ async fn dispatch(
                 &images::back_up_here(shared, &repository, &image, &tag).await,
             )
             .await
+        }
+        Request::HasEnded { run } => {
+            wire::answer(send, &Ok(snapshots::locks::has_ended_here(run).await)).await
         }
         Request::CreateKey => wire::answer(send, &shared.create_key(None).await).await,
         Request::Job(job) => wire::answer(send, &super::doing_jobs::run(job, shared).await).await,

@@ -1,6 +1,11 @@
 //! Tells the peer what endangers the data on this machine: missing data, failed disks, and containers that are no tasks.
 
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    sync::Mutex,
+    time::Duration,
+};
 
 use shoal_runtime::docker::LocalVolume;
 use shoal_scheduler::{
@@ -24,6 +29,10 @@ use crate::{
 const PACE: Duration = Duration::from_secs(5);
 /// A disk that takes longer for a few reads counts as unreadable.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The volumes that a copy could not read, each with the file that has failed.
+#[derive(Default)]
+pub(crate) struct BadFiles(Mutex<BTreeMap<String, PathBuf>>);
 
 pub(crate) async fn run(shared: &Shared) {
     tokio::join!(watch_disks(shared), watch_writers(shared));
@@ -53,7 +62,7 @@ async fn watch_disks(shared: &Shared) {
             let name = volume.as_ref().map(|one| one.name.clone());
             let bad = name
                 .as_ref()
-                .and_then(|name| locked(&shared.bad_files).remove(name));
+                .and_then(|name| locked(&shared.bad_files.0).remove(name));
             let usage = name
                 .as_ref()
                 .map(|name| usage_of(shared, name))
@@ -84,7 +93,7 @@ async fn watch_disks(shared: &Shared) {
             };
             let (found, bad);
             (examiner, found, bad) = examined.unwrap_or_default();
-            locked(&shared.bad_files).extend(name.zip(bad));
+            locked(&shared.bad_files.0).extend(name.zip(bad));
             faults.extend(found);
         }
 
@@ -179,7 +188,7 @@ pub(crate) async fn look_for_bad_files(shared: &Shared, names: Vec<String>) {
             .find_map(|one| disks::bad_file(&one.contents()).map(|file| (one.name, file)))
     });
     let found = found.await.ok().flatten();
-    locked(&shared.bad_files).extend(found);
+    locked(&shared.bad_files.0).extend(found);
 }
 
 async fn watch_writers(shared: &Shared) {

@@ -1,6 +1,6 @@
 //! Copies that the home stores as snapshots: while the cluster has older nodes, or for a keeper without room for a standby.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use futures_util::future::join_all;
 use shoal_api_types::{jobs::Purpose, repository::Repository};
@@ -26,6 +26,10 @@ use crate::{
 /// After this time, the fingerprint of files that no longer change is certain.
 const SETTLE: Duration = Duration::from_secs(3);
 
+/// For each slot and keeper: the id of the last snapshot, and the files that it has.
+#[derive(Default)]
+pub(crate) struct Stored(Mutex<BTreeMap<(String, NodeId), (String, Fingerprint)>>);
+
 /// A keeper that needs a new snapshot.
 struct Keeper {
     node: NodeId,
@@ -44,7 +48,7 @@ pub(super) async fn take(
     purpose: Option<Purpose>,
 ) -> Result<Vec<SnapshotResult>, CopyFailure> {
     let (shared, job, mut now) = (subject.shared, &jobs[0], subject.fingerprint().await?);
-    locked(&shared.stored).retain(|(slot, _), _| *slot != job.slot || purpose.is_none());
+    locked(&shared.stored.0).retain(|(slot, _), _| *slot != job.slot || purpose.is_none());
     if now.hash.is_none() && subject.writers().await?.is_empty() {
         tokio::time::sleep(SETTLE).await;
         now = subject.fingerprint().await?;
@@ -96,7 +100,7 @@ pub(super) async fn take(
             .await;
         results[index] = stored.map(|(id, files)| {
             let snapshot = format!("{name}/{id}");
-            locked(&shared.stored).insert((job.slot.clone(), keeper.node), (id, files));
+            locked(&shared.stored.0).insert((job.slot.clone(), keeper.node), (id, files));
             Some(snapshot)
         });
     }
@@ -132,7 +136,7 @@ async fn get_ready(
     let previous = previous
         .map(|(_, id)| id.to_owned())
         .filter(|id| kept.ids.contains(id));
-    let last = locked(&shared.stored)
+    let last = locked(&shared.stored.0)
         .get(&(job.slot.clone(), node))
         .cloned();
     if last.is_some_and(|(id, then)| Some(id) == previous && then.is_same_as(now)) {

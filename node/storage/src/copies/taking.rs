@@ -1,6 +1,10 @@
 //! Makes the copies of a slot for several keepers.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 
@@ -40,10 +44,19 @@ const NEW_FOR: Duration = Duration::from_secs(120);
 /// After this time, the fingerprint of files that no longer change is certain.
 const SETTLE: Duration = Duration::from_secs(3);
 
+/// What this node remembers of its rounds, by the names of slots.
+#[derive(Default)]
+pub(crate) struct Taking {
+    /// The users who wait for the next copy.
+    requests: Mutex<BTreeMap<String, Waiting>>,
+    long_pauses: Mutex<BTreeMap<String, LongPause>>,
+    quiet: super::quiet::Quiet,
+}
+
 /// A snapshot that has paused its tasks for as long as it may, and has failed. After two of them, the next would probably do the same.
 /// So there is none for a while, unless a user allows a longer pause.
 #[derive(Clone)]
-pub(crate) struct LongPause {
+struct LongPause {
     failure: CopyFailure,
     pause_max: Duration,
     at: Instant,
@@ -57,7 +70,7 @@ impl LongPause {
 }
 
 /// A user's request that the next copies of a slot fulfil.
-pub(crate) struct Waiting {
+struct Waiting {
     /// `None`: the copies need no snapshots.
     purpose: Option<Purpose>,
     seat: Option<wire::Seat>,
@@ -85,7 +98,7 @@ pub(crate) async fn next_copies(
         return None;
     }
     let (reply, mut results) = oneshot::channel();
-    locked(&shared.requests).insert(
+    locked(&shared.taking.requests).insert(
         slot.to_owned(),
         Waiting {
             purpose,
@@ -95,10 +108,10 @@ pub(crate) async fn next_copies(
     );
     shared.tell(Finding::CopyWanted(slot.to_owned())).await;
     loop {
-        let was_idle = locked(&shared.copies).is_empty();
+        let was_idle = shared.tickets.is_idle();
         match timeout(BEGIN_TIME_MAX, &mut results).await {
             Ok(results) => return results.ok(),
-            Err(_) if was_idle && locked(&shared.requests).remove(slot).is_some() => {
+            Err(_) if was_idle && locked(&shared.taking.requests).remove(slot).is_some() => {
                 return None;
             }
             Err(_) => {}
@@ -113,12 +126,12 @@ pub(super) async fn take(
     settings: &Copies,
 ) -> Vec<SnapshotResult> {
     let slot = &jobs[0].slot;
-    let last = locked(&shared.long_pauses).get(slot).cloned();
-    let request = locked(&shared.requests)
+    let last = locked(&shared.taking.long_pauses).get(slot).cloned();
+    let request = locked(&shared.taking.requests)
         .remove(slot)
         .filter(|one| !one.reply.is_closed());
     if request.is_none()
-        && let Some(cost) = shared.quiet.look(shared, jobs, settings).await
+        && let Some(cost) = shared.taking.quiet.look(shared, jobs, settings).await
     {
         shared.tell(Finding::Cost(slot.clone(), cost)).await;
         report_unchanged(shared, jobs, settings, true);
@@ -149,7 +162,7 @@ pub(super) async fn take(
                 .is_ok_and(|all| all.iter().all(|one| matches!(one, Ok(None))));
             let (cost, fingerprint) = locked(&subject.last_round).unzip();
             let unchanged = is_unchanged.then(|| (subject.volumes.clone(), fingerprint.flatten()));
-            shared.quiet.note(jobs, unchanged);
+            shared.taking.quiet.note(jobs, unchanged);
             report_unchanged(shared, jobs, settings, is_unchanged);
             if let Some(cost) = cost {
                 shared.tell(Finding::Cost(slot.clone(), cost)).await;
@@ -183,9 +196,9 @@ pub(super) async fn take(
             at: Instant::now(),
             wait,
         };
-        locked(&shared.long_pauses).insert(slot.clone(), pause);
+        locked(&shared.taking.long_pauses).insert(slot.clone(), pause);
     } else if !rests && results.iter().any(Result::is_ok) {
-        locked(&shared.long_pauses).remove(slot);
+        locked(&shared.taking.long_pauses).remove(slot);
     }
     results
 }
@@ -203,7 +216,7 @@ fn report_unchanged(shared: &Shared, jobs: &[SnapshotJob], settings: &Copies, is
     let name = jobs
         .iter()
         .find_map(repository_of)
-        .filter(|_| is_unchanged && shared.quiet.has_lasted(slot, settings.every / 2));
+        .filter(|_| is_unchanged && shared.taking.quiet.has_lasted(slot, settings.every / 2));
     shared.update_report(|report| {
         report.unchanged.retain(|other| slot_of(other) != slot);
         report.unchanged.extend(name.map(str::to_owned));

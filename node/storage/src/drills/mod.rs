@@ -40,6 +40,16 @@ const LAST_REQUEST: Duration = Duration::from_secs(2);
 
 const TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
 
+/// Held during a drill.
+#[derive(Default)]
+pub(crate) struct Drilling(tokio::sync::Mutex<()>);
+
+impl Drilling {
+    pub(crate) fn is_under_way(&self) -> bool {
+        self.0.try_lock().is_err()
+    }
+}
+
 /// Why a drill has not passed.
 #[derive(Debug, thiserror::Error)]
 enum Halt {
@@ -109,7 +119,7 @@ async fn run_here(
     stop: &CancellationToken,
 ) -> Result<DrillReport, Halt> {
     let interrupted = || Halt::Refused("the drill was interrupted".to_owned());
-    let turn = stop.run_until_cancelled(timeout(TURN_WAIT_MAX, shared.drilling.lock()));
+    let turn = stop.run_until_cancelled(timeout(TURN_WAIT_MAX, shared.drilling.0.lock()));
     let turn = turn.await.ok_or_else(interrupted)?;
     let _alone = turn.map_err(|_| {
         Halt::Refused(format!(

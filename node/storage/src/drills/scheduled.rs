@@ -28,7 +28,7 @@ pub(crate) async fn run(shared: &Shared) {
     // For each drill that is due: since when, and when to look at it again.
     let mut waiting = BTreeMap::<String, (Instant, Instant)>::new();
     loop {
-        if let Ok(_alone) = shared.drilling.try_lock()
+        if let Ok(_alone) = shared.drilling.0.try_lock()
             && let Ok(folder) = folder(shared).await
         {
             // The next call tries again.

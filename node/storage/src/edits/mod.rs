@@ -18,6 +18,10 @@ use crate::{Shared, Storage};
 /// How long a command waits until an edit has reached the tasks.
 const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(5);
 
+/// The ids of the edits that this node's tasks have.
+#[derive(Default)]
+pub(crate) struct Applied(tokio::sync::watch::Sender<BTreeSet<String>>);
+
 /// The newest bundle for each secret whose files were edited.
 pub type EditedFiles = BTreeMap<FileId, Zeroizing<Vec<u8>>>;
 
@@ -33,7 +37,7 @@ impl Storage {
                 edits.retain(|(_, secret)| secret.own_key.is_some() && secret.contents.is_some());
                 let ids =
                     BTreeSet::from_iter(edits.iter().map(|(_, secret)| secret.id.to_string()));
-                if *shared.applied_edits.borrow() != ids {
+                if *shared.applied_edits.0.borrow() != ids {
                     apply(
                         edits
                             .iter()
@@ -45,7 +49,7 @@ impl Storage {
                             })
                             .collect(),
                     );
-                    shared.applied_edits.send_replace(ids);
+                    shared.applied_edits.0.send_replace(ids);
                 }
             }
         };
@@ -61,6 +65,7 @@ pub(crate) async fn arrival(shared: &Shared, secret: &str) {
         ARRIVAL_TIME_MAX,
         shared
             .applied_edits
+            .0
             .subscribe()
             .wait_for(|ids| ids.contains(secret)),
     )

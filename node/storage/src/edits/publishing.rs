@@ -26,8 +26,18 @@ const PACE: Duration = Duration::from_secs(2);
 /// Each edit goes to all machines. So the pause doubles up to this while a file keeps changing.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
-pub(crate) fn load(data_dir: &Path) -> Vec<Watched> {
-    serde_json::from_slice(&fs::read(data_dir.join(FILE)).unwrap_or_default()).unwrap_or_default()
+/// The sources of mounts whose edits this machine publishes.
+pub(crate) struct WatchedMounts(tokio::sync::Mutex<Vec<Watched>>);
+
+impl WatchedMounts {
+    pub(crate) fn load(data_dir: &Path) -> Self {
+        let text = fs::read(data_dir.join(FILE)).unwrap_or_default();
+        Self(
+            serde_json::from_slice::<Vec<_>>(&text)
+                .unwrap_or_default()
+                .into(),
+        )
+    }
 }
 
 pub(crate) async fn run(storage: &Storage) {
@@ -41,7 +51,7 @@ impl Storage {
     /// Watches these mounts from now on. Their present files count as the newest.
     pub async fn watch_mounts(&self, sources: Vec<MountSource>) {
         let (mut all, view) = (
-            self.0.watched_mounts.lock().await,
+            self.0.watched_mounts.0.lock().await,
             self.0.view.borrow().clone(),
         );
         all.retain(|old| old.stays_beside(&sources, &view));
@@ -57,7 +67,7 @@ impl Storage {
 
     async fn look_for_edits(&self, is_urgent: bool) {
         let (mut all, view) = (
-            self.0.watched_mounts.lock().await,
+            self.0.watched_mounts.0.lock().await,
             self.0.view.borrow().clone(),
         );
         if self.0.is_locked() || !self.0.calls.is_manager(view.this_node) {

@@ -9,12 +9,19 @@ mod mirror;
 pub(crate) mod supervising;
 mod volumes;
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
 
 pub(crate) use mirror::Mirror;
 use shoal_scheduler::{mirror::Duty, recovery::Finding, spec::ServiceSpec};
 
 use crate::{Shared, Storage, locked, repository};
+
+/// The images of mirrored volumes, by their names.
+#[derive(Default)]
+pub(crate) struct Mirrors(Mutex<BTreeMap<String, Arc<Mirror>>>);
 
 impl Storage {
     /// Finds the images of earlier runs. This blocks. The peer must get the findings before its first input.
@@ -45,17 +52,17 @@ impl Storage {
 impl Shared {
     /// Notes that a restore is about to unmount a volume. The caller must have reserved it.
     pub(crate) fn note_detached(&self, volume: &str) {
-        for mirror in locked(&self.mirrored).values() {
+        for mirror in locked(&self.mirrored.0).values() {
             locked(&mirror.work).attached.remove(volume);
         }
     }
 
     pub(crate) fn mirror(&self, name: &str) -> Option<Arc<Mirror>> {
-        locked(&self.mirrored).get(name).cloned()
+        locked(&self.mirrored.0).get(name).cloned()
     }
 
     pub(crate) fn places_of_mirrors(&self) -> Vec<shoal_mirror::Place> {
-        locked(&self.mirrored)
+        locked(&self.mirrored.0)
             .values()
             .map(|mirror| mirror.place.clone())
             .collect()
@@ -63,7 +70,7 @@ impl Shared {
 
     /// Whether the replica of an image on this machine has a volume.
     pub(crate) fn has_replica_of(&self, volume: &str) -> bool {
-        locked(&self.mirrored).values().any(|mirror| {
+        locked(&self.mirrored.0).values().any(|mirror| {
             mirror
                 .helper
                 .borrow()
@@ -77,7 +84,7 @@ impl Shared {
 
 /// Finds a mirror, or starts its loops.
 pub(crate) fn open(shared: &Arc<Shared>, name: &str) -> Option<Arc<Mirror>> {
-    let mut all = locked(&shared.mirrored);
+    let mut all = locked(&shared.mirrored.0);
     if !all.contains_key(name) && ServiceSpec::may_name_mirror(name) {
         let mirror = Arc::new(Mirror::find(shared, name)?);
         all.insert(name.to_owned(), mirror.clone());

@@ -1,6 +1,11 @@
 //! The repositories for copies that this machine keeps: lists their snapshots, and deletes old ones.
 
-use std::{collections::BTreeSet, fs, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    sync::Mutex,
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 pub(crate) use shoal_api_types::jobs::FoundSnapshot;
@@ -33,6 +38,10 @@ pub(crate) const DATA: &str = "data";
 const BEGINNINGS: usize = 4;
 /// Old snapshots are deleted when a repository has more than this many. Deleting reads the whole index.
 const PRUNE_ABOVE: usize = 24;
+
+/// For each repository on this node: how many snapshots were left when it was last tidied.
+#[derive(Default)]
+pub(crate) struct Lasting(Mutex<BTreeMap<String, usize>>);
 
 /// What a keeper has in a repository.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -219,7 +228,7 @@ pub(crate) async fn tidy(
     is_full: bool,
 ) -> Result<(), CopyFailure> {
     // Snapshots that must stay would otherwise cause this work after each copy.
-    let limit = locked(&shared.lasting)
+    let limit = locked(&shared.lasting.0)
         .get(name)
         .map_or(PRUNE_ABOVE, |count| {
             PRUNE_ABOVE.max(count + PRUNE_ABOVE / 2)
@@ -242,7 +251,7 @@ pub(crate) async fn tidy(
         .flat_map(|version| &version.snapshots)
         .flat_map(|one| &one.ids);
     let ids = outdated(&listed, &Vec::from_iter(of_versions.chain(needed).cloned()));
-    locked(&shared.lasting).insert(name.to_owned(), listed.len() - ids.len());
+    locked(&shared.lasting.0).insert(name.to_owned(), listed.len() - ids.len());
     match ids.as_slice() {
         [] => Ok(()),
         ids => restic.forget(ids).await,

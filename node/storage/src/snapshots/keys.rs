@@ -19,6 +19,10 @@ use crate::{Shared, repository::ID_LENGTH, vault, wire, wire::Request};
 
 const CREATION_TIME_MAX: Duration = Duration::from_secs(20);
 
+/// Held while this node creates a key.
+#[derive(Default)]
+pub(crate) struct Creation(tokio::sync::Mutex<()>);
+
 fn short(id: FileId) -> String {
     id.to_string().chars().take(ID_LENGTH).collect()
 }
@@ -98,7 +102,7 @@ impl Shared {
     /// Creates a key, unless there is one that a node can open. Returns its id.
     pub(crate) async fn create_key(&self, zone: Option<&str>) -> Result<String, CopyFailure> {
         let first = |view: &ClusterView| first_of(view, zone);
-        let _alone = self.creating_key.lock().await;
+        let _alone = self.creating_key.0.lock().await;
         let mut views = self.view.clone();
         let view = views.borrow().clone();
         if let Some(id) = first(&view) {

@@ -25,6 +25,10 @@ const READING_PER_PAUSE: u32 = 10;
 /// Time limit for the command before a snapshot.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(600);
 
+/// The containers in which the command before a snapshot runs.
+#[derive(Default)]
+pub(crate) struct Commanded(Arc<Mutex<BTreeSet<String>>>);
+
 pub(crate) fn long_pause(limit: Duration) -> CopyFailure {
     CopyFailure::lasting(format!(
         "the snapshot needs a longer pause of the task than {:.0} s. Its changing files are too large: use --mirror, or raise the volume's setting `pause`",
@@ -162,7 +166,7 @@ impl<'a> ReservedVolumes<'a> {
             // An engine can't end such a command. So it runs on if nobody waits for it, and no second one starts.
             let (engine, commanded, command) = (
                 self.shared.engine.clone(),
-                self.shared.commanded.clone(),
+                self.shared.commanded.0.clone(),
                 command.to_owned(),
             );
             if !locked(&commanded).insert(container.clone()) {
