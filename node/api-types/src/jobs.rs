@@ -289,6 +289,21 @@ pub enum DataJob {
         #[serde(default)]
         is_here: bool,
     },
+    /// Answer: the [`FoundShare`] with this path, if there is one.
+    FindShare { path: String },
+}
+
+/// A folder of a server that a node has mounted, or has had.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct FoundShare {
+    /// The server and its path.
+    pub source: String,
+    /// The mount point.
+    pub point: String,
+    /// A digest of the names in it, and of its time. `None`: it is not mounted now, or does not answer.
+    pub contents: Option<String>,
 }
 
 /// What Docker Compose must know of a service to go on with its data.

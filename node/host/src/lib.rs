@@ -7,6 +7,9 @@ pub mod descriptors;
 pub mod disk_error;
 pub mod entropy;
 #[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub mod file_system;
+#[cfg(target_os = "linux")]
 pub mod flush;
 #[cfg(target_os = "linux")]
 pub mod hidden_token;
@@ -24,6 +27,9 @@ pub mod priority;
 pub mod replace;
 #[cfg(target_os = "linux")]
 pub mod resolvers;
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub mod shares;
 #[cfg(target_os = "linux")]
 pub mod systemd;
 pub mod wall_time;

@@ -24,6 +24,9 @@ pub enum Error {
     /// The files are not those of a round.
     #[error("the standby is damaged, or somebody has changed it")]
     Bad,
+    /// A round would empty the standby.
+    #[error("`exclude` leaves out all files: narrow its patterns, or remove a CACHEDIR.TAG")]
+    AllLeftOut,
     /// The index has to be made again from the files.
     #[error("the index of the standby can't be used: {0}")]
     Index(String),

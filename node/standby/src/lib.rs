@@ -18,6 +18,7 @@ mod blocks;
 mod checking;
 mod entry;
 mod error;
+mod exclusions;
 mod folder;
 mod index;
 mod journal;
@@ -31,6 +32,8 @@ mod walk;
 
 pub use checking::{Aliases, Cursor};
 pub use error::Error;
+#[doc(hidden)]
+pub use exclusions::{Exclusions, Pattern, name_matches};
 pub use link::{Baseline, Link};
 pub use message::Round;
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use crate::{
     Aliases, Error, Link, Volume,
     blocks::{self, WINDOW},
     entry::{Entry, Kind, UNCERTAIN, key_of, mix, split},
+    exclusions::TAG,
     walk::Found,
 };
 
@@ -95,7 +96,7 @@ impl Sender {
     /// Sends what differs. `goes_on` gets the bytes that were read so far, and can end the pass.
     ///
     /// # Errors
-    /// If the volumes can't be read. The links must then be dropped. Those that fail by themselves tell so when they are closed.
+    /// If the volumes can't be read, or all their files are left out. The links must then be dropped. Those that fail by themselves tell so when they are closed.
     pub fn pass(&mut self, pass: &Pass, goes_on: &dyn Fn(u64) -> bool) -> Result<Outcome, Error> {
         if let Pass::Paused(folder) = pass {
             self.links
@@ -118,8 +119,16 @@ impl Sender {
             buffer: Vec::new(),
             device: None,
         };
+        let (mut has_files, mut lacks_some) = (false, false);
         for volume in &self.volumes {
-            volume.walk(&mut |found| passing.visit(found))?;
+            let visit = &mut |found: Found<'_>| {
+                has_files |= found.entry.kind != Kind::Folder && split(&found.entry.path).1 != TAG;
+                passing.visit(found)
+            };
+            volume.walk_around(visit, &mut |_| lacks_some = true)?;
+        }
+        if lacks_some && !has_files {
+            return Err(Error::AllLeftOut);
         }
         let (mut outcome, since) = (passing.outcome, passing.now() - SETTLED_AFTER);
         for link in &mut self.links {

@@ -13,8 +13,9 @@ use std::{
 };
 
 use crate::{
-    Error,
-    entry::{Entry, Kind},
+    Error, Exclusions,
+    entry::{Entry, Kind, mix},
+    exclusions::TAG,
     folder::{Folder, attributes, if_there},
 };
 
@@ -27,6 +28,7 @@ pub struct Volume {
     name: String,
     path: PathBuf,
     hidden: BTreeSet<PathBuf>,
+    exclusions: Option<Exclusions>,
 }
 
 pub(crate) struct Found<'a> {
@@ -85,6 +87,13 @@ impl<'a> Found<'a> {
         }
     }
 
+    /// Lets a folder count as unchanged whatever happens in it, so that a busy cache causes no rounds.
+    fn ignore_contents(&mut self) {
+        let Entry { mode, owner, .. } = self.entry;
+        self.entry.version = mix(0, [mode, owner.0, owner.1].map(u64::from));
+        self.changed_at = 0;
+    }
+
     /// `None`: it is no regular file, or no longer.
     pub(crate) fn open(&self) -> io::Result<Option<File>> {
         self.at.map_or(Ok(None), |(folder, name)| folder.file(name))
@@ -118,7 +127,33 @@ impl Volume {
     /// `path`: a folder or a single file. `hidden`: the folders in it, relative to it, that stay empty in the copy.
     #[must_use]
     pub const fn new(name: String, path: PathBuf, hidden: BTreeSet<PathBuf>) -> Self {
-        Self { name, path, hidden }
+        Self {
+            name,
+            path,
+            hidden,
+            exclusions: None,
+        }
+    }
+
+    /// The same without some files.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without(mut self, exclusions: Exclusions) -> Self {
+        self.exclusions = Some(exclusions);
+        self
+    }
+
+    /// The paths in it that are left out with all that is in them.
+    ///
+    /// # Errors
+    /// If it can't be read.
+    #[doc(hidden)]
+    pub fn left_out(&self) -> Result<BTreeSet<PathBuf>, Error> {
+        let mut all = BTreeSet::new();
+        self.walk_around(&mut |_| Ok(()), &mut |path| {
+            all.insert(path.to_owned());
+        })?;
+        Ok(all)
     }
 
     /// Whether a path of the copy belongs to this volume, and nothing is there any more.
@@ -135,6 +170,15 @@ impl Volume {
     }
 
     pub(crate) fn walk(&self, visit: Visit<'_>) -> Result<(), Error> {
+        self.walk_around(visit, &mut |_| {})
+    }
+
+    /// `skip` gets the paths that are left out.
+    pub(crate) fn walk_around(
+        &self,
+        visit: Visit<'_>,
+        skip: &mut dyn FnMut(&Path),
+    ) -> Result<(), Error> {
         let (real, name) = (self.path.canonicalize()?, self.name.as_bytes());
         let (found, in_copy) = (real.metadata()?, |inside: &[u8]| {
             [name, b"/", inside].concat()
@@ -152,14 +196,21 @@ impl Volume {
                 at.0.has_lasting_inodes(),
             ));
         }
-        let (top, mut open) = (Folder::open(&real)?, vec![Vec::new()]);
-        visit(Found::new(
-            name.to_vec(),
-            &found,
-            (&top, b"."),
-            top.has_lasting_inodes(),
-        ))?;
-        while let Some(above) = open.pop() {
+        let (top, nothing) = (Folder::open(&real)?, Exclusions::default());
+        let exclusions = self.exclusions.as_ref().unwrap_or(&nothing);
+        // Returns whether it is a tagged cache.
+        let look_into = |folder: &mut Found<'_>, inside: &Path| {
+            let is_tagged = exclusions.is_tagged(&top, inside);
+            if is_tagged || exclusions.empties(inside) {
+                folder.ignore_contents();
+            }
+            is_tagged
+        };
+        let at = (&top, &b"."[..]);
+        let mut first = Found::new(name.to_vec(), &found, at, top.has_lasting_inodes());
+        let mut open = vec![(Vec::new(), look_into(&mut first, Path::new("")))];
+        visit(first)?;
+        while let Some((above, is_tagged)) = open.pop() {
             let Some(folder) = top.folder(&above)? else {
                 continue;
             };
@@ -172,16 +223,18 @@ impl Volume {
             let has_lasting_inodes = folder.has_lasting_inodes();
             for (name, item) in listed {
                 let inside = [&above[..], &name].concat();
-                if self.hidden.contains(Path::new(OsStr::from_bytes(&inside))) {
+                let path = Path::new(OsStr::from_bytes(&inside));
+                if (is_tagged && name != TAG) || exclusions.matches(path) {
+                    skip(path);
+                } else if self.hidden.contains(path) {
                     visit(Found::empty_folder(in_copy(&inside)))?;
                 } else if let Some(found) = if_there(item.metadata())? {
-                    visit(Found::new(
-                        in_copy(&inside),
-                        &found,
-                        (&folder, &name),
-                        has_lasting_inodes,
-                    ))?;
-                    open.extend(found.is_dir().then(|| [&inside[..], b"/"].concat()));
+                    let at = (&folder, &name[..]);
+                    let mut next = Found::new(in_copy(&inside), &found, at, has_lasting_inodes);
+                    if found.is_dir() {
+                        open.push(([&inside[..], b"/"].concat(), look_into(&mut next, path)));
+                    }
+                    visit(next)?;
                 }
             }
         }

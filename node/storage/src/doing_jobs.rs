@@ -212,6 +212,14 @@ pub(super) async fn run_data_job(job: DataJob, shared: &Arc<Shared>) -> Result<V
             json!(crate::app_jobs::counted_traffic(shared, &app, &networks).await?)
         }
         DataJob::DiskUse => json!(disk_use(shared).await),
+        DataJob::FindShare { path } => {
+            let data_dir = shared.data_dir.clone();
+            let found = files::blocking(move || crate::shares::around(&data_dir, path.as_ref()));
+            json!(found.await.map_err(|error| {
+                let me = shared.own_name();
+                CopyFailure::lasting(format!("{me} can't note its shares: {error}"))
+            })?)
+        }
         DataJob::Room => json!(room(shared).await),
         DataJob::OnSameDisk { repository } => {
             json!(backups::volumes::on_same_disk(shared, &repository).await)

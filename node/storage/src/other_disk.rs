@@ -9,6 +9,7 @@ use std::{
     path::Path,
 };
 
+use shoal_host::file_system;
 use shoal_runtime::docker::copy_files;
 use shoal_scheduler::volume::CopyFailure;
 
@@ -35,6 +36,14 @@ pub fn keep_copies_in(data_dir: &Path, storage: &Path) -> io::Result<()> {
             storage.join(name),
             data_dir.join(format!("{name}.moving")),
         );
+        if name == STANDBYS && file_system::lacks_owners(&storage) {
+            tracing::warn!(folder = %storage.display(), "this disk keeps no owners and modes, so it gets only history and replicas: standbys stay on the disk of Docker's folder");
+            // No standby there has ever passed its check.
+            if fs::read_link(&link).is_ok_and(|now| now == target) {
+                fs::remove_file(&link)?;
+            }
+            continue;
+        }
         if link == target || fs::read_link(&link).is_ok_and(|now| now == target) {
             continue;
         }

@@ -167,6 +167,8 @@ pub(super) enum Request {
     Meet { seat: Seat, stage: Stage },
     /// Answer: the fingerprint of the files from which the data of this slot was restored, if it is known.
     Origin { slot: String },
+    /// Answer: whether the run of restic with this name has ended.
+    HasEnded { run: String },
     /// Connect to the server of a shared volume. The answer is empty. The bytes of a session follow.
     Mount { volume: String },
     /// Serve the files of a folder's anchor by SFTP, read-only. The answer is empty. The bytes of a session follow.

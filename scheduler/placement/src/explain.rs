@@ -276,8 +276,10 @@ impl<'a> Scene<'a> {
                 format!("its engine lacks the plugin {missing}")
             }
             Exclusion::Device => format!(
-                "it has no device {}",
-                filter.missing_device(&entry.node).unwrap_or_default()
+                "it has no {}",
+                shoal_scheduler_types::spec::equipment_words(
+                    filter.missing_device(&entry.node).as_slice()
+                )
             ),
             Exclusion::Constraint => filter
                 .compile()

@@ -45,7 +45,7 @@ pub(super) struct Filter {
     is_process: bool,
     /// Plugins that the engine must have, as `Kind/name`.
     plugins: Vec<String>,
-    /// The paths of the devices that the machine must have. Earlier versions don't know this filter, but a service can get
+    /// The devices and shares that the machine must have. Earlier versions don't know this filter, but a service can get
     /// devices only if all nodes do.
     pub(super) devices: Vec<String>,
     /// Labels over whose values the tasks are spread, the outermost first.
@@ -67,7 +67,7 @@ impl Filter {
                 .collect(),
             is_process: spec.container().is_process(),
             plugins: plugins(spec),
-            devices: spec.needed_devices().map(str::to_owned).collect(),
+            devices: spec.needed_equipment().map(str::to_owned).collect(),
             spread: placement
                 .preferences
                 .iter()

@@ -138,10 +138,9 @@ fn reason_of(
             }
             // The volume follows the device, so nobody has to give up the data.
             Some(Exclusion::Device) => {
-                let devices = service.field.filter.devices.join(" or ");
-                return format!(
-                    "device {devices} is missing on {node}, which has the task's volume"
-                );
+                let missing =
+                    shoal_scheduler_types::spec::equipment_words(&service.field.filter.devices);
+                return format!("{missing} is missing on {node}, which has the task's volume");
             }
             Some(Exclusion::Resources) => {
                 let short = Vec::from_iter(table.index_of(home.node));
@@ -228,8 +227,8 @@ fn tell(service: &Prepared, exclusion: Exclusion, count: usize, told: &Told) -> 
         }
         Exclusion::Platform => format!("unsupported platform on {count} {nodes}"),
         Exclusion::Device => format!(
-            "device {} is missing on {count} {nodes}",
-            service.field.filter.devices.join(" or ")
+            "{} is missing on {count} {nodes}",
+            shoal_scheduler_types::spec::equipment_words(&service.field.filter.devices)
         ),
         Exclusion::HostPort => format!("host-mode port already in use on {count} {nodes}"),
         Exclusion::MaxReplicas => "max replicas per node limit exceed".to_owned(),

@@ -19,13 +19,14 @@ const FILES_MAX: usize = 50;
 /// The maximum number of bytes that templates may copy from labels into the spec of a task.
 const FILLED_IN_BYTES_MAX: usize = 256 << 10;
 /// Settings that affect only the service itself, or that are checked below.
-const LABELS_FOR_NON_ADMINS: [&str; 24] = [
+const LABELS_FOR_NON_ADMINS: [&str; 25] = [
     ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
     ServiceSpec::DATA_LABEL,
     ServiceSpec::DEADLINE_LABEL,
     ServiceSpec::DEPENDS_LABEL,
     ServiceSpec::DEVICES_LABEL,
+    ServiceSpec::EXCLUDE_LABEL,
     ServiceSpec::EXTRAS_LABEL,
     ServiceSpec::FIRST_HOME_LABEL,
     ServiceSpec::GPUS_LABEL,

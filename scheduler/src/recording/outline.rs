@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The labels of a service that are kept.
-const LABELS: [&str; 13] = [
+const LABELS: [&str; 14] = [
     ServiceSpec::DATA_LABEL,
     ServiceSpec::DEADLINE_LABEL,
     ServiceSpec::DEPENDS_LABEL,
@@ -21,6 +21,7 @@ const LABELS: [&str; 13] = [
     ServiceSpec::PRIORITY_LABEL,
     ServiceSpec::REPLACE_AFTER_LABEL,
     ServiceSpec::SCHEDULE_LABEL,
+    ServiceSpec::SHARES_LABEL,
     ServiceSpec::SINGLETON_LABEL,
     ServiceSpec::STACK_LABEL,
     ServiceSpec::STOP_AFTER_LABEL,

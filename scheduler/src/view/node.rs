@@ -72,7 +72,7 @@ impl NodeView {
     pub fn for_placement(&self, spec: &ServiceSpec) -> placement::Node {
         let mut facts = self.facts.clone();
         facts.devices = spec
-            .needed_devices()
+            .needed_equipment()
             .map(|path| (path.to_owned(), true))
             .chain(facts.devices)
             .collect();

@@ -54,6 +54,7 @@ impl JoinHello {
         has_lans_or_zones: bool,
     ) -> Result<(), JoinRefusal> {
         let levels = specs.map(|spec| match spec.recovery_setting() {
+            _ if spec.shares_in_use().next().is_some() => ServiceSpec::SHARES_LEVEL,
             _ if !spec.extras().foreign_joins.is_empty() => ServiceSpec::CONTAINERS_LEVEL,
             Some(_) => ServiceSpec::RECOVERY_LEVEL,
             None if spec.has_extras() || spec.allowed_visitors().is_some() => {

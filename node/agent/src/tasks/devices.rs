@@ -1,4 +1,4 @@
-//! Finds out which of the devices that services ask for are plugged into this machine.
+//! Finds out which of the devices that services ask for are plugged into this machine, and which of their shares it has mounted.
 //!
 //! The paths are kept in a file. So an agent that starts again knows its devices at once, and their tasks stay here.
 
@@ -11,8 +11,11 @@ use std::{
 };
 
 use shoal_api::NodeState;
-use shoal_host::replace::replace;
-use shoal_scheduler::view::ClusterView;
+use shoal_host::{
+    replace::replace,
+    shares::{self, Mounted},
+};
+use shoal_scheduler::{spec::Share, view::ClusterView};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
@@ -20,6 +23,8 @@ use tokio::{
 
 /// How often the devices are checked, if services ask for any.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often an automount is tried. systemd gives up one that fails too often.
+const MOUNT_EVERY: Duration = Duration::from_secs(60);
 
 /// For each path, whether the machine has that device.
 pub(crate) type Presence = BTreeMap<String, bool>;
@@ -30,6 +35,8 @@ pub(crate) struct Devices {
     /// For each path, what identified its device at the last check.
     seen: BTreeMap<String, Option<(u64, u64)>>,
     presence: watch::Sender<Presence>,
+    /// When the automount of each share was last tried.
+    tried_at: BTreeMap<String, Instant>,
 }
 
 impl Devices {
@@ -41,6 +48,7 @@ impl Devices {
             file,
             seen: BTreeMap::new(),
             presence: watch::Sender::default(),
+            tried_at: BTreeMap::new(),
         };
         devices.look(paths.lines().map(str::to_owned).collect());
         let presence = devices.presence.subscribe();
@@ -60,7 +68,7 @@ impl Devices {
             let paths = now
                 .services
                 .values()
-                .flat_map(|service| service.spec.needed_devices());
+                .flat_map(|service| service.spec.needed_equipment());
             let paths: BTreeSet<String> = paths.map(str::to_owned).collect();
             let are_new = !paths.iter().eq(self.seen.keys());
             if are_new {
@@ -87,7 +95,13 @@ impl Devices {
 
     fn look(&mut self, paths: BTreeSet<String>) {
         let (before, mut presence) = (std::mem::take(&mut self.seen), Presence::new());
+        self.tried_at.retain(|share, _| paths.contains(share));
         for path in paths {
+            if let Some(share) = Share::parse(&path) {
+                presence.insert(path.clone(), self.has_share(&path, share));
+                self.seen.insert(path, None);
+                continue;
+            }
             let (was, is) = (before.get(&path).copied(), identity(&path));
             // A device that was unplugged and plugged in between two checks counts as missing once. So its task restarts.
             let is_replaced = was.flatten().is_some_and(|was| Some(was) != is);
@@ -105,6 +119,32 @@ impl Devices {
         }
         self.presence
             .send_if_modified(|told| std::mem::replace(told, presence) != *told);
+    }
+
+    /// This never waits for the server.
+    fn has_share(&mut self, name: &str, share: Share<'_>) -> bool {
+        let (point, had) = (
+            Path::new(share.point),
+            self.presence.borrow().get(name).copied(),
+        );
+        let has = match Mounted::around(point) {
+            // It is unmounted whenever it is idle. The start of a task mounts and checks it.
+            Mounted::Automount if had == Some(true) => true,
+            Mounted::Automount => {
+                let tried_at = self.tried_at.get(name);
+                if tried_at.is_none_or(|at| at.elapsed() >= MOUNT_EVERY) {
+                    self.tried_at.insert(name.to_owned(), Instant::now());
+                    // The next look finds the result.
+                    let _ = shares::visit(point, Duration::ZERO, |_| Ok(()));
+                }
+                false
+            }
+            mounted => mounted.is(share.source, point),
+        };
+        if had.is_some_and(|had| had != has) {
+            tracing::info!(%share, is_mounted = has, "a share that a service needs has come or gone");
+        }
+        has
     }
 }
 

@@ -85,9 +85,15 @@ pub fn left_out(view: &ClusterView, spec: &ServiceSpec, declared: &[String]) -> 
         true => "each machine has its own. To include the data, use a named volume".to_owned(),
         false => format!("it belongs to its machine. To include it, {KEEP_ADVICE}"),
     };
-    let folders = unkept_folders(spec)
-        .into_iter()
-        .map(|mount| (format!("folder {}", mount.source), of_folder.clone()));
+    let folders = unkept_folders(spec).into_iter().filter_map(|mount| {
+        let mut shares = spec.shares_in_use();
+        let reason = match shares.find(|one| one.has(mount.source.as_ref())) {
+            Some(_) if mount.read_only => return None,
+            Some(share) => format!("it is on {}, so back it up there", share.source),
+            None => of_folder.clone(),
+        };
+        Some((format!("folder {}", mount.source), reason))
+    });
     let unnamed = unnamed_volumes(spec, declared).into_iter().map(|target| {
         (
             format!("volume {target}"),

@@ -287,7 +287,7 @@ impl Cluster {
                 // The agent checks the versions, and nodes look for devices only when a service asks for them.
                 feature_level: NodeFacts::FEATURE_LEVEL,
                 devices: spec
-                    .needed_devices()
+                    .needed_equipment()
                     .map(|path| (path.to_owned(), true))
                     .collect(),
                 ..NodeFacts::default()

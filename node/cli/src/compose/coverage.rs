@@ -143,7 +143,7 @@ fn is_of_system(path: &Path) -> bool {
 }
 
 #[cfg(target_os = "linux")]
-fn is_remote(path: &Path) -> bool {
+pub(super) fn is_remote(path: &Path) -> bool {
     /// The numbers that statfs(2) gives to NFS, SMB, CIFS, SMB2, Ceph, 9P, AFS and FUSE, which sshfs, rclone and GlusterFS use.
     const REMOTE_TYPES: [u32; 8] = [
         0x6969,
@@ -157,17 +157,19 @@ fn is_remote(path: &Path) -> bool {
     ];
     let disk = path
         .ancestors()
-        .find_map(|path| nix::sys::statfs::statfs(path).ok());
-    disk.is_some_and(|disk| {
+        .find_map(|path| Some((path, nix::sys::statfs::statfs(path).ok()?)));
+    // The drivers for exFAT and NTFS may be in FUSE.
+    disk.is_some_and(|(path, disk)| {
         REMOTE_TYPES
             .map(i128::from)
             .contains(&(i128::from(disk.filesystem_type().0) & i128::from(u32::MAX)))
+            && !shoal_host::file_system::is_of_windows(path)
     })
 }
 
 /// No task uses the folders of such a computer.
 #[cfg(not(target_os = "linux"))]
-const fn is_remote(_: &Path) -> bool {
+pub(super) const fn is_remote(_: &Path) -> bool {
     false
 }
 

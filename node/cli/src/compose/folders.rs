@@ -1,5 +1,5 @@
 //! Decides what becomes of each bind mount. Its source is a part of every machine, travels with the stack
-//! (`travelling.rs`), or is in a [`Folder`] with a home.
+//! (`travelling.rs`), is on a share (`shares.rs`), or is in a [`Folder`] with a home.
 
 use std::{
     collections::BTreeSet,
@@ -19,6 +19,7 @@ use super::{
     coverage::Coverage,
     draft::{Draft, MOUNTS},
     project::Project,
+    shares::Shares,
     travelling,
 };
 use crate::FilePlan;
@@ -41,7 +42,7 @@ pub(super) fn anchors_of(project: &Project, path: &Path) -> [String; 2] {
     [name.clone(), name + Folder::FIXED]
 }
 
-fn overlap(one: &Path, other: &Path) -> bool {
+pub(super) fn overlap(one: &Path, other: &Path) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
 
@@ -52,14 +53,13 @@ impl Folders<'_> {
         drafts: &mut [Draft],
         files: &mut Vec<FilePlan>,
         coverage: &mut Coverage,
+        shares: &Shares,
     ) -> Result<(), CliError> {
         let mut binds = Vec::new();
         for (index, draft) in drafts.iter_mut().enumerate() {
-            binds.extend(
-                self.binds_with_data(draft)?
-                    .into_iter()
-                    .map(|mount| (index, mount)),
-            );
+            let mut own = self.binds_with_data(draft)?;
+            own.retain(|mount| !shares.attach(self.project.name(), draft, mount));
+            binds.extend(own.into_iter().map(|mount| (index, mount)));
         }
         let written = Vec::from_iter(
             binds
@@ -236,7 +236,7 @@ impl Folders<'_> {
     }
 
     /// The anchor that a path has already, and the id of its node.
-    fn home_of(&self, path: &Path) -> Option<(String, &str)> {
+    pub(super) fn home_of(&self, path: &Path) -> Option<(String, &str)> {
         anchors_of(self.project, path)
             .into_iter()
             .find_map(|name| self.cluster.home_of(&name).map(|node| (name, node)))

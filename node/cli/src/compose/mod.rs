@@ -37,6 +37,7 @@ mod reading;
 mod refusals;
 mod room;
 mod run;
+mod shares;
 mod stopping;
 mod storing;
 mod summary;

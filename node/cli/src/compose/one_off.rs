@@ -29,13 +29,14 @@ use crate::{
 };
 
 /// The labels of the service that also apply to a single command.
-const KEPT: [&str; 8] = [
+const KEPT: [&str; 9] = [
     ServiceSpec::STACK_LABEL,
     ServiceSpec::DIALECT_LABEL,
     ServiceSpec::FIRST_HOME_LABEL,
     ServiceSpec::DEVICES_LABEL,
     ServiceSpec::GPUS_LABEL,
     ServiceSpec::PRIVILEGED_LABEL,
+    ServiceSpec::SHARES_LABEL,
     ServiceSpec::SOCKET_LABEL,
     ServiceSpec::PRIORITY_LABEL,
 ];

@@ -32,8 +32,14 @@ impl Stack<'_> {
             }
         });
         let kept = list(kept.collect());
+        let excluded = shoal.texts_of("exclude");
+        if excluded.iter().any(|one| one.contains(',')) {
+            let words = "a pattern can't have a comma: write * in its place";
+            self.error(shoal.at, &format!("{path}.x-shoal.exclude"), words);
+        }
         let labels = [
             (ServiceSpec::KEEP_LABEL, kept),
+            (ServiceSpec::EXCLUDE_LABEL, list(excluded)),
             (ServiceSpec::PRIORITY_LABEL, number("priority")),
             (ServiceSpec::DATA_LABEL, text("data")),
             (ServiceSpec::PROXY_LABEL, text("proxy-protocol")),

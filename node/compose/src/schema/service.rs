@@ -146,6 +146,7 @@ static SHOAL: Schema = Schema {
         full("deadline", Kind::Duration),
         full("everywhere", Kind::Texts),
         full("keep", Kind::Texts),
+        full("exclude", Kind::Texts),
         refused(
             "consistency",
             "not supported: for a service that must not run on two sides of a partition, use singleton",

@@ -12,7 +12,7 @@ use std::{
 };
 
 use nix::sys::statvfs::{FsFlags, statvfs};
-use shoal_host::{flush, mount_table::MountTable};
+use shoal_host::{file_system, flush, mount_table::MountTable};
 
 use super::{
     cover,
@@ -81,6 +81,29 @@ impl Anchor<'_> {
     pub(super) fn uncover(&self) -> io::Result<()> {
         self.folder()
             .map_or(Ok(()), |folder| cover::remove(&folder))
+    }
+
+    /// Fails if its folder could not take these files. Otherwise its app would find that out only here, and stay down.
+    pub(super) fn check_fit(&self, files: &Path) -> io::Result<()> {
+        let is_limited = |folder: &PathBuf| {
+            let own_files = cover::below(folder.clone());
+            own_files.is_dir() && file_system::is_of_windows(&own_files)
+        };
+        let Some(folder) = self.folder().filter(is_limited) else {
+            return Ok(());
+        };
+        cover::remove(&folder)?;
+        // A probe in the folder would count as an edit.
+        let place = match MountTable::read()?.has(&folder) {
+            true => &folder,
+            false => folder.parent().unwrap_or(&folder),
+        };
+        file_system::first_misfit(files, place)?.map_or(Ok(()), |path| {
+            Err(io::Error::other(format!(
+                "the disk with {} can't keep {path:?}: rename or delete that in the app's container",
+                folder.display()
+            )))
+        })
     }
 
     /// Lets the anchor stand for nothing, so that snapshots don't read its folder.
@@ -270,7 +293,14 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let output = Command::new("cp").arg("-aT").args([from, to]).output()?;
+    let mut cp = Command::new("cp");
+    cp.arg("-aT");
+    let mut folders = to.ancestors().filter(|one| one.is_dir());
+    if folders.next().is_some_and(file_system::lacks_owners) {
+        tracing::warn!(path = %to.display(), "this disk keeps no owners, modes, attributes and hard links, so the files arrive without them");
+        cp.arg("--no-preserve=mode,ownership,links,xattr");
+    }
+    let output = cp.args([from, to]).output()?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
         return Err(io::Error::other(

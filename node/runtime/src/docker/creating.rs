@@ -248,6 +248,7 @@ impl Watcher {
         let image = self.image(docker).await?;
         // Data that has returned must not replace a folder under Docker Compose.
         self.check_rivals(docker).await?;
+        self.check_shares().await?;
         self.create_folders(docker).await?;
         self.volumes(docker, made).await?;
         let mut body = made.body.clone();
@@ -425,11 +426,12 @@ impl Watcher {
                 .networks
                 .announce(self.task(), addresses.collect());
         }
+        let has_shares = self.check_shares().await;
         let started = {
             let _permit = self.shared.starts.acquire().await;
             let options = None::<StartContainerOptions>;
             let start = docker.start_container(container, options);
-            match self.check_rivals(docker).await {
+            match has_shares.and(self.check_rivals(docker).await) {
                 Ok(()) => start
                     .await
                     .map(drop)

@@ -45,6 +45,7 @@ impl LocalVolume {
 
     /// Prepares a copy that is about to become its data. An empty anchor would stand for the folder's old files.
     pub fn prepare_arrival(&self, copy: &std::path::Path) -> std::io::Result<()> {
+        Anchor(&self.data).check_fit(copy)?;
         let was_mirrored = self.is_mirrored();
         self.forget_mirror()?;
         self.note_superseded(was_mirrored)?;

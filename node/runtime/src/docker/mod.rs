@@ -74,6 +74,7 @@ mod samples;
 pub mod sandbox;
 mod security;
 mod shared_volumes;
+mod shares;
 mod socket_mounts;
 mod strays;
 mod superseded;

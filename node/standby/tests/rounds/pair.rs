@@ -11,7 +11,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use shoal_standby::{Baseline, Error, Keeper, Link, Outcome, Pass, Round, Sender, Standby, Volume};
+use shoal_standby::{
+    Baseline, Error, Exclusions, Keeper, Link, Outcome, Pass, Round, Sender, Standby, Volume,
+};
 
 pub(crate) struct Pair {
     pub(crate) top: tempfile::TempDir,
@@ -26,6 +28,7 @@ pub(crate) struct Pair {
     pub(crate) limit: usize,
     /// Whether somebody reads the standby, so that rounds wait in its journal.
     pub(crate) is_read: bool,
+    pub(crate) exclusions: Exclusions,
     rounds: u64,
 }
 
@@ -99,6 +102,7 @@ impl Pair {
             clock: || now() + Duration::from_secs(60),
             limit: usize::MAX,
             is_read: false,
+            exclusions: Exclusions::default(),
             rounds: 0,
         }
     }
@@ -157,11 +161,10 @@ impl Pair {
             std::mem::take(&mut self.baseline),
         );
         let mut sender = Sender {
-            volumes: vec![Volume::new(
-                "data".to_owned(),
-                self.home(),
-                Default::default(),
-            )],
+            volumes: vec![
+                Volume::new("data".to_owned(), self.home(), Default::default())
+                    .without(self.exclusions.clone()),
+            ],
             links: vec![link],
             aliases: shoal_standby::Aliases::from_bytes(&self.aliases),
             clock: self.clock,
@@ -170,7 +173,13 @@ impl Pair {
             change();
             // With the true time, the sender itself would distrust a file that has changed in this tick of the kernel.
             thread::sleep(Duration::from_millis(11));
-            self.outcome = sender.pass(pass, &|_| true).unwrap();
+            match sender.pass(pass, &|_| true) {
+                Err(Error::AllLeftOut) => {
+                    drop(sender);
+                    return keeper.join().unwrap().and(Err(Error::AllLeftOut));
+                }
+                passed => self.outcome = passed.unwrap(),
+            }
         }
         let (mut link, mut round) = (sender.links.remove(0), Round::default());
         self.rounds += 1;

@@ -43,6 +43,8 @@ pub(super) struct Differences {
     pub(super) surplus: Vec<PathBuf>,
     /// The folders of this machine that have had other times.
     pub(super) times: Vec<(PathBuf, SystemTime)>,
+    /// Whether this machine has files that copies leave out, which a whole restore would replace.
+    pub(super) has_left_out: bool,
 }
 
 impl Node {
@@ -62,8 +64,13 @@ fn key(path: &Path) -> [u8; 32] {
 }
 
 impl Differences {
-    /// `None`: only a whole restore would be exact, or so much differs that it is no slower.
-    pub(super) fn of(list: impl BufRead, volumes: &BTreeMap<String, PathBuf>) -> Option<Self> {
+    /// `None`: only a whole restore would be exact, or so much differs that it is no slower. `left_out`: the paths that stay as they are.
+    pub(super) fn of(
+        list: impl BufRead,
+        volumes: &BTreeMap<String, PathBuf>,
+        left_out: &BTreeSet<PathBuf>,
+    ) -> Option<Self> {
+        let stays = |own: &Path| own.ancestors().any(|above| left_out.contains(above));
         let mut nodes = list
             .lines()
             .map(|line| serde_json::from_str::<Node>(&line.ok()?).ok());
@@ -75,6 +82,7 @@ impl Differences {
             .as_second()
             - MARGIN;
         let (mut all, mut listed) = (Self::default(), HashSet::new());
+        all.has_left_out = !left_out.is_empty();
         for node in nodes {
             // restic changes names and targets that are not UTF-8.
             let node = node.filter(|node| {
@@ -86,7 +94,7 @@ impl Differences {
                 .strip_prefix('/')
                 .filter(|path| path.split('/').all(|name| name != ".."))?;
             let (volume, inside) = path.split_once('/').unwrap_or((path, ""));
-            if let Some(top) = volumes.get(volume) {
+            if let Some(top) = volumes.get(volume).filter(|top| !stays(&top.join(inside))) {
                 listed.insert(key(&top.join(inside)));
                 all.compare(&node, Path::new(path), top.join(inside), since)?;
             }
@@ -94,6 +102,9 @@ impl Differences {
         for (name, top) in volumes {
             listed.contains(&key(&top.join(""))).then_some(())?;
             let walked = files::walk(top, |inside, found, is_in_surplus| {
+                if stays(&top.join(inside)) {
+                    return Ok(false);
+                }
                 let is_surplus = !listed.contains(&key(&top.join(inside)));
                 // Rewriting it would change its other names, too.
                 if !is_surplus

@@ -17,6 +17,7 @@ use shoal_host::mount_table::MountTable;
 use shoal_membership::NodeId;
 use shoal_runtime::docker::LocalVolume;
 use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult};
+use shoal_standby::Volume;
 
 use super::{
     differences::Differences,
@@ -29,7 +30,7 @@ use crate::{
     repository,
     reservation::Reservation,
     rsync,
-    snapshots::restic::{Restic, Run},
+    snapshots::restic::{Restic, Run, literal},
     standbys::{origin, replacing},
     survey::PARTIAL_LABEL,
 };
@@ -64,7 +65,7 @@ pub(crate) async fn revert(
     }
     let Some(found) = compare(restic, id, folders.clone())
         .await?
-        .filter(|found| found.unchanged_bytes >= UNCHANGED_BYTES_MIN)
+        .filter(|found| found.unchanged_bytes >= UNCHANGED_BYTES_MIN || found.has_left_out)
     else {
         return Ok(Reverted::NeedsWhole);
     };
@@ -150,30 +151,28 @@ async fn compare(
             })
             .await
     };
+    let exclusions = (restic.0.excluding).of(&restic.0.view.borrow(), folders.keys());
     let comparing = files::blocking(move || {
         let mut list = tempfile::tempfile_in(scratch?)?;
         while let Some(Ok(piece)) = received.blocking_recv() {
             list.write_all(&piece)?;
         }
         list.rewind()?;
-        Ok(Differences::of(BufReader::new(list), &folders))
+        let mut left_out = BTreeSet::new();
+        for (name, exclusions) in exclusions {
+            let top = &folders[&name];
+            let volume = Volume::new(name, top.clone(), BTreeSet::new()).without(exclusions);
+            let paths = volume.left_out().map_err(io::Error::other)?;
+            left_out.extend(paths.into_iter().map(|path| top.join(path)));
+        }
+        Ok(Differences::of(BufReader::new(list), &folders, &left_out))
     });
     let (listed, found) = tokio::join!(listing, comparing);
     listed.map(|_| found.ok().flatten())
 }
 
 fn pattern_of(path: &Path) -> String {
-    let escaped = |one: char| {
-        r"\*?["
-            .contains(one)
-            .then_some('\\')
-            .into_iter()
-            .chain([one])
-    };
-    format!(
-        "--include=/{}",
-        String::from_iter(path.to_string_lossy().chars().flat_map(escaped))
-    )
+    format!("--include=/{}", literal(path))
 }
 
 /// Restores the changed paths into a partial copy, apart from the files that an earlier call has left there.

@@ -12,6 +12,7 @@ use shoal_api_types::jobs::DataJob;
 use shoal_membership::NodeId;
 use shoal_runtime::docker::CopyMark;
 use shoal_scheduler::{
+    placement,
     recovery::{CopiedData, Departure, Finding},
     spec::{Availability, Folder, ServiceSpec},
     task::Slot,
@@ -165,7 +166,11 @@ pub fn apps_returning_to(view: &ClusterView, node: NodeId) -> BTreeSet<&str> {
         let specs = (services.filter(|one| view.app_of(one.id) == Some(app)))
             .map(|one| &*one.spec)
             .filter(|spec| spec.copies().is_some() && spec.mirror().is_none());
-        view.nodes.get(&node).is_some_and(is_active) && folders_on(node, specs).is_some()
+        let may_run = |own: &NodeView| {
+            (specs.clone()).all(|spec| placement::may_run(spec, node, &own.for_placement(spec)))
+        };
+        let own = view.nodes.get(&node);
+        own.is_some_and(|own| is_active(own) && may_run(own)) && folders_on(node, specs).is_some()
     })
     .collect()
 }

@@ -11,7 +11,10 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use shoal_api_types::repository::{Folder, Repository};
+use shoal_api_types::{
+    jobs::Purpose,
+    repository::{Folder, Repository},
+};
 use shoal_host::{flush, wall_time};
 use shoal_scheduler::volume::CopyFailure;
 use tokio::time::timeout;
@@ -21,13 +24,14 @@ use super::{
     keeping::{self, DRAFT},
     pausing::{ReservedVolumes, long_pause, restarted},
     raw_links,
-    restic::{Restic, Run},
+    restic::{self, Restic, Run},
 };
 use crate::{
     care::Care,
-    files,
+    excluding, files,
     files::{Fingerprint, SPARE_BYTES},
     reservation::Reservation,
+    standbys::session::Session,
 };
 
 /// A repository that gets a snapshot.
@@ -119,7 +123,7 @@ impl ReservedVolumes<'_> {
         let run = Run {
             volumes: &self.volumes,
             has_writers: true,
-            ..Run::default()
+            ..Run::of(self.options_for_exclusions().await)
         };
         // This flushes what was written through memory maps.
         self.fingerprint().await?;
@@ -216,6 +220,7 @@ impl ReservedVolumes<'_> {
         if let Some(command) = &care.before {
             self.run_command(command).await?;
         }
+        let left_out = self.options_for_exclusions().await;
         let before = self.fingerprint().await?;
         let (volumes, scratch) = (self.volumes.clone(), self.shared.scratch_folder());
         let links = files::blocking(move || {
@@ -250,10 +255,13 @@ impl ReservedVolumes<'_> {
                 .iter()
                 .map(|list| (raw_links::LIST.to_owned(), list.path().to_owned())),
         );
-        let run = Run {
+        let mut run = Run {
             volumes: &volumes,
             ..Run::of(tags.iter().flat_map(|tag| ["--tag", tag]))
         };
+        if !tags.contains(&keeping::tag_of(Purpose::SetAside)) {
+            run.arguments.extend(left_out);
+        }
         let mut limited = Run {
             has_writers,
             ..run.clone()
@@ -272,6 +280,16 @@ impl ReservedVolumes<'_> {
         store(targets, &limited, Duration::MAX).await;
         let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
         Ok(before)
+    }
+
+    /// If nothing would be left, nothing is left out.
+    async fn options_for_exclusions(&self) -> Vec<String> {
+        let (shared, names) = (self.shared, self.volumes.iter().map(|(name, _)| name));
+        let all = shared.excluding.of(&shared.view.borrow(), names.clone());
+        if all.is_empty() || Session::survey(shared, self.volumes.clone()).await.is_err() {
+            return Vec::new();
+        }
+        excluding::restic_options(&all, &restic::volumes_folder(&shared.data_dir), names)
     }
 
     /// A snapshot of the file system, if it can make one.

@@ -10,6 +10,7 @@ mod forwarding;
 mod frozen;
 pub(super) mod keeping;
 pub(crate) mod keys;
+pub(super) mod locks;
 pub(super) mod meeting;
 pub(super) mod pausing;
 pub(super) mod raw_links;

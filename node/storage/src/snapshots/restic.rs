@@ -23,6 +23,7 @@ use tokio::{
 
 use super::{
     forwarding::forward,
+    locks::RunName,
     restic_cache,
     restic_errors::{Cause, ResticError, explain, first_errors, unreadable},
     standstill::standstill,
@@ -40,7 +41,7 @@ const LOWEST: &str = "39";
 /// First mounts each volume below the folder `$0`, under its name. The mounts follow no symbolic link. Otherwise, a
 /// container could replace a folder with a link while restic reads it, and so get any file of the machine restored.
 /// Temporary files are in memory, because the disk may be full.
-const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"; export TMPDIR="$0"
+const WITH_VOLUMES: &str = r#"set -e; mount --no-mtab -t tmpfs volumes "$0"; cd "$0"; export PWD TMPDIR="$0"
 while [ "$1" != -- ]; do at=./$1; mkdir "$at"; if [ -f "$2" ]; then at=$at/$SINGLE_FILE; : >"$at"; fi
 confine "$2" "$0/$at"; shift 2; done; shift; set +e"#;
 /// If a connection breaks, the files that restic was sending are lost. By default, it sends five of 16 MiB at a time. So
@@ -50,6 +51,8 @@ const SMALL_STEPS: [&str; 2] = ["--pack-size=4", "--option=rest.connections=2"];
 const MISSING: i32 = 127;
 /// restic's exit status if a snapshot lacks files that it could not read.
 const INCOMPLETE: i32 = 3;
+/// So many locks of ended runs are removed for one run.
+const UNLOCKS_MAX: usize = 8;
 const OUTPUT_BYTES_MAX: u64 = 256 << 20;
 
 /// One run of restic.
@@ -63,6 +66,22 @@ pub(crate) struct Run<'a> {
     pub(crate) output: Option<&'a tokio::sync::mpsc::Sender<Result<Vec<u8>, CopyFailure>>>,
     /// Whether tasks may remove files while restic reads them.
     pub(crate) has_writers: bool,
+    /// A run that has ended. This one gets its host name, and sees none of the machine's processes.
+    pub(crate) stands_for: Option<RunName>,
+}
+
+/// A pattern of restic that matches only this path.
+pub(crate) fn literal(path: &Path) -> String {
+    let escaped = |one: char| {
+        let escape = r"\*?[".contains(one).then_some('\\');
+        escape.into_iter().chain([one])
+    };
+    path.to_string_lossy().chars().flat_map(escaped).collect()
+}
+
+/// The folder in which restic sees [volumes](Run::volumes).
+pub(crate) fn volumes_folder(data_dir: &Path) -> PathBuf {
+    data_dir.join("volumes")
 }
 
 impl Run<'_> {
@@ -189,16 +208,27 @@ impl Restic<'_> {
 
     /// The same, with the cause of a failure.
     pub(crate) async fn diagnose(self, run: Run<'_>) -> Result<Vec<u8>, ResticError> {
-        match self.run_once(&run).await {
-            // A run that was killed leaves its lock. restic removes only those whose process is gone.
-            Err(error) if error.failure.reason.contains("is already locked") => {
-                self.run_once(&Run::of(["unlock"])).await?;
-                self.run_once(&run).await.map_err(|mut error| {
-                    error.failure.is_interruption = true;
-                    error
-                })
+        let mut tried = Vec::new();
+        loop {
+            let mut error = match self.run_once(&run).await {
+                Ok(output) => return Ok(output),
+                Err(error) => error,
+            };
+            let Cause::Locked(holder) = error.cause else {
+                return Err(error);
+            };
+            if tried.contains(&holder) || tried.len() == UNLOCKS_MAX {
+                error.failure.is_interruption = true;
+                return Err(error);
             }
-            other => other,
+            tried.push(holder);
+            let mut unlock = Run::of(["unlock"]);
+            if let Some(holder) = holder
+                && holder.has_ended(self.0).await
+            {
+                unlock.stands_for = Some(holder);
+            }
+            self.run_once(&unlock).await?;
         }
     }
 
@@ -289,23 +319,31 @@ impl Restic<'_> {
         CopyFailure::lasting(format!("{} can't run restic: {error}", self.0.own_name()))
     }
 
-    fn command(self, address: &str, run: &Run<'_>) -> io::Result<Command> {
-        let mut command = Command::new(if run.volumes.is_empty() {
-            "sh"
+    fn command(self, address: &str, run: &Run<'_>, name: Option<RunName>) -> io::Result<Command> {
+        // restic's own `unlock` takes other locks of this machine for stale only under the machine's name.
+        let is_plain_unlock = run.stands_for.is_none() && run.arguments == ["unlock"];
+        let name = name.filter(|_| !is_plain_unlock);
+        let mut command = Command::new(if run.volumes.is_empty() && name.is_none() {
+            "env"
         } else {
             "unshare"
         });
+        if name.is_some() && run.stands_for.is_some() {
+            command.args(["--pid", "--kill-child"]);
+        }
+        let naming = name.map(|own| run.stands_for.unwrap_or(own).give_to(&mut command));
+        let script = format!("{}\n{PLAIN}", naming.unwrap_or_default());
         if run.volumes.is_empty() {
-            command.args(["-c", PLAIN, "restic"]);
+            command.args(["sh", "-c", &script, "restic"]);
         } else {
-            let folder = self.0.data_dir.join("volumes");
+            let folder = volumes_folder(&self.0.data_dir);
             std::fs::create_dir_all(&folder)?;
             command
                 .args([
                     "--mount",
                     "sh",
                     "-c",
-                    &format!("{CONFINE}\n{WITH_VOLUMES}\n{PLAIN}"),
+                    &format!("{CONFINE}\n{WITH_VOLUMES}\n{script}"),
                 ])
                 .arg(folder)
                 .env("SINGLE_FILE", shoal_runtime::docker::SINGLE_FILE);
@@ -356,8 +394,9 @@ impl Restic<'_> {
     }
 
     async fn run_at(self, address: &str, run: &Run<'_>) -> Result<Vec<u8>, ResticError> {
+        let name = RunName::new(self.0.me()).await;
         let started = self
-            .command(address, run)
+            .command(address, run, name)
             .and_then(|mut command| command.spawn());
         let mut child = started.map_err(|error| self.can_not_start(&error))?;
         child

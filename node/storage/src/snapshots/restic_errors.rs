@@ -3,6 +3,8 @@
 use shoal_scheduler::{view::harmless, volume::CopyFailure};
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
+use super::locks::RunName;
+
 pub(crate) const DAMAGED: &str = "the repository is damaged";
 pub(crate) const WRONG_PASSWORD: &str = "the password of the repository is wrong";
 pub(super) const NO_REPOSITORY: &str = "there is no restic repository";
@@ -58,6 +60,8 @@ pub(super) enum Cause {
     Damage,
     WrongPassword,
     NoRepository,
+    /// With the holder of the lock, if that is a run of the cluster.
+    Locked(Option<RunName>),
     Other,
 }
 
@@ -196,6 +200,9 @@ pub(super) fn explain(errors: &str) -> ResticError {
     Cause::Other.error(match errors {
         _ if has(&["wrong password"]) => {
             return Cause::WrongPassword.error(WRONG_PASSWORD.to_owned());
+        }
+        _ if has(&["is already locked"]) => {
+            return Cause::Locked(RunName::in_error(errors)).error(words);
         }
         _ if has(&S3_REFUSALS) => {
             "the S3 server refuses access: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"

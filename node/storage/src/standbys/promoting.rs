@@ -101,6 +101,8 @@ pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<b
         .into_iter()
         .map(|name| (name.clone(), held.standby.files().join(name)));
     let mut session = Session::new(shared, &held.name, volumes.collect(), aliases);
+    // The round may be older than a pattern.
+    session.exclusions.clear();
     session.recorded = vec![repository::split(copy)?.1.to_owned()];
     let offer = RoundOffer {
         name: held.name.clone(),

@@ -22,7 +22,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::threads::{self, Priority};
 use crate::{
-    Shared, locked,
+    Shared,
+    excluding::ByVolume,
+    locked,
     wire::{Call, Request, RoundOffer, Welcome},
 };
 
@@ -39,6 +41,7 @@ pub(crate) struct Session<'a> {
     shared: &'a Shared,
     pub(super) name: String,
     volumes: Vec<(String, PathBuf)>,
+    pub(super) exclusions: ByVolume,
     /// For each link: its node, and the round that it had.
     keepers: Vec<(NodeId, Option<Round>)>,
     /// The ids of the copies that the cluster has recorded. A round stands for these, however many have come since.
@@ -58,7 +61,7 @@ pub(crate) struct Session<'a> {
 }
 
 /// Copies leave out network and FUSE mounts.
-fn sources(volumes: &[(String, PathBuf)]) -> Result<Vec<Volume>, Error> {
+fn sources(volumes: &[(String, PathBuf)], exclusions: &ByVolume) -> Result<Vec<Volume>, Error> {
     let mounts = MountTable::read()?;
     let source = |(name, path): &(String, PathBuf)| {
         let real = path
@@ -70,7 +73,8 @@ fn sources(volumes: &[(String, PathBuf)]) -> Result<Vec<Volume>, Error> {
         let hidden = remote
             .filter_map(|point| Some(point.strip_prefix(&real).ok()?.to_owned()))
             .collect();
-        Ok(Volume::new(name.clone(), real, hidden))
+        let left_out = exclusions.get(name).cloned().unwrap_or_default();
+        Ok(Volume::new(name.clone(), real, hidden).without(left_out))
     };
     volumes.iter().map(source).collect()
 }
@@ -95,6 +99,8 @@ impl<'a> Session<'a> {
         Self {
             shared,
             name: name.to_owned(),
+            exclusions: (shared.excluding)
+                .of(&shared.view.borrow(), volumes.iter().map(|one| &one.0)),
             volumes,
             keepers: Vec::new(),
             recorded: Vec::new(),
@@ -111,8 +117,14 @@ impl<'a> Session<'a> {
 
     fn own_failure(&self, error: Error) -> CopyFailure {
         let names = Vec::from_iter(self.volumes.iter().map(|(name, _)| name.as_str()));
-        self.shared
-            .file_failure(&names.join(", "), &std::io::Error::other(error))
+        match (names.join(", "), error) {
+            (names, error @ Error::AllLeftOut) => {
+                CopyFailure::lasting(format!("in {names}, {error}"))
+            }
+            (names, error) => self
+                .shared
+                .file_failure(&names, &std::io::Error::other(error)),
+        }
     }
 
     /// The room that the volumes take, as of the last round if all keepers have got that.
@@ -263,6 +275,7 @@ impl<'a> Session<'a> {
     ) -> Result<Outcome, CopyFailure> {
         let (sender, stop, progress) =
             (self.sender.take(), self.stop.clone(), self.progress.clone());
+        let exclusions = self.exclusions.clone();
         let priority;
         (priority, *locked(&self.patience)) = match pass {
             Pass::Paused(_) => (Priority::High, PAUSED_PATIENCE),
@@ -270,7 +283,7 @@ impl<'a> Session<'a> {
         };
         let passing = threads::run(priority, move || {
             let mut sender = Sender {
-                volumes: sources(&volumes)?,
+                volumes: sources(&volumes, &exclusions)?,
                 ..sender.ok_or(Error::Stopped)?
             };
             let outcome = sender.pass(&pass, &|bytes| {

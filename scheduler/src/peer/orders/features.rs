@@ -10,6 +10,9 @@ pub(super) fn check(desired: &Desired, spec: &ServiceSpec) -> Result<(), OrderEr
         require(desired, DNS_LEVEL, "a site with a wildcard or with `dns`")?;
     }
 
+    if spec.shares_in_use().next().is_some() {
+        require(desired, ServiceSpec::SHARES_LEVEL, "a network share")?;
+    }
     if !spec.extras().foreign_joins.is_empty() {
         require(
             desired,

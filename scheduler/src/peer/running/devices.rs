@@ -1,10 +1,10 @@
-//! Runs tasks only while their devices are plugged in.
+//! Runs tasks only while their devices are plugged in, and their shares are mounted.
 
 use super::{Running, missing::Missing};
 use crate::{
     peer::{Knowledge, Outbox},
     reconcile::LocalTask,
-    spec::ServiceSpec,
+    spec::{ServiceSpec, equipment_words},
     task::TaskId,
 };
 
@@ -12,10 +12,13 @@ use crate::{
 pub(super) fn check(known: &Knowledge, spec: &ServiceSpec) -> Result<(), Missing> {
     let devices = &known.config.facts.devices;
     match spec
-        .needed_devices()
+        .needed_equipment()
         .find(|path| devices.get(*path) == Some(&false))
     {
-        Some(path) => Err(Missing::here(format!("device {path} is missing"))),
+        Some(path) => Err(Missing::here(format!(
+            "{} is missing",
+            equipment_words(&[path])
+        ))),
         None => Ok(()),
     }
 }
@@ -41,7 +44,12 @@ impl Running {
             .map(|task| task.report.id)
             .collect();
         for id in tasks {
-            self.stop_task(known, out, id, "its device was unplugged");
+            self.stop_task(
+                known,
+                out,
+                id,
+                "its device was unplugged, or its share was unmounted",
+            );
         }
     }
 }

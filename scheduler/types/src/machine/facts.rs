@@ -53,10 +53,10 @@ pub struct NodeFacts {
     /// Which later features the node's program knows. 1: devices, start order, schedules, and images from other nodes.
     /// 2: people, quotas and the lock. 3: the [`Extras`](crate::spec::Extras) of containers. 4: last copies, and the settings
     /// `together` and `pause_share` of volumes. 5: the grace of leases of data, containers that stay
-    /// stopped, and the namespaces of other stacks. 6: standbys, and certificates by DNS. 7: the constraints of secrets.
+    /// stopped, and the namespaces of other stacks. 6: standbys, and certificates by DNS. 7: the constraints of secrets, and shares.
     #[serde(skip_serializing_if = "is_zero")]
     pub feature_level: u32,
-    /// The paths of the devices that services ask for, each with whether the machine has it.
+    /// The paths of the devices that services ask for, and their [shares](crate::spec::Share), each with whether the machine has it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub devices: BTreeMap<String, bool>,
     /// The folders of the agent and of the engine whose disks are nearly full.

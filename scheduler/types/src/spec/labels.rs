@@ -6,7 +6,7 @@ use super::{ServiceSpec, SpecError};
 /// The beginning of the names of Shoal's own labels.
 const OWN: &str = "shoal.";
 /// The labels of a service that change what Shoal does.
-const SETTINGS: [&str; 27] = [
+const SETTINGS: [&str; 29] = [
     ServiceSpec::ACME_LABEL,
     ServiceSpec::ALLOW_LABEL,
     ServiceSpec::CERTIFICATE_LABEL,
@@ -15,6 +15,7 @@ const SETTINGS: [&str; 27] = [
     ServiceSpec::DEPENDS_LABEL,
     ServiceSpec::DEVICES_LABEL,
     ServiceSpec::DNS_LABEL,
+    ServiceSpec::EXCLUDE_LABEL,
     ServiceSpec::FIRST_ZONES_LABEL,
     ServiceSpec::GPUS_LABEL,
     ServiceSpec::GROUPS_LABEL,
@@ -29,6 +30,7 @@ const SETTINGS: [&str; 27] = [
     ServiceSpec::REPLACE_AFTER_LABEL,
     ServiceSpec::SCHEDULE_LABEL,
     ServiceSpec::SCHEME_LABEL,
+    ServiceSpec::SHARES_LABEL,
     ServiceSpec::SINGLETON_LABEL,
     ServiceSpec::SOCKET_LABEL,
     ServiceSpec::STOP_AFTER_LABEL,
@@ -88,6 +90,8 @@ impl ServiceSpec {
         }
         self.check_allow()?;
         self.check_scheme()?;
+        self.check_shares()?;
+        self.read_exclusions()?;
         let held = before.map(|before| &before.container().labels);
         let is_new = |label: &&String| held.is_none_or(|held| !held.contains_key(*label));
         let mut misplaced = self.container().labels.keys().filter(is_new);

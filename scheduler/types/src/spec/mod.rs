@@ -14,6 +14,7 @@ mod dependencies;
 mod endpoint;
 #[doc(hidden)]
 pub mod engine_settings;
+mod exclusions;
 mod extras;
 mod file;
 pub mod floating;
@@ -34,6 +35,7 @@ mod resources;
 mod restored;
 mod schedule;
 mod service;
+mod shares;
 mod site;
 mod template;
 mod validate;
@@ -50,6 +52,8 @@ pub use container::{
 };
 pub use dependencies::{Condition, Dependency, cycle_through};
 pub use endpoint::{EndpointSpec, PortConfig, Protocol, PublishMode};
+#[doc(hidden)]
+pub use exclusions::Exclusion;
 pub use extras::{Extras, Hook, KernelNamespace, PortAddress};
 pub use file::{FileKind, FileSpec};
 pub use folders::Folder;
@@ -66,6 +70,9 @@ pub use schedule::{Overlap, Schedule};
 pub use service::{
     DataPolicy, JobMode, Mode, NetworkAttachment, ProxyProtocol, Replicated, ServiceSpec, TaskSpec,
 };
+pub use shares::Share;
+#[doc(hidden)]
+pub use shares::equipment_words;
 pub use site::{PRIVATE_ENDS, SITE_PORTS, Site, is_public_name};
 pub use validate::SpecError;
 pub use volume_settings::Copies;

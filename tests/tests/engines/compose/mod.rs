@@ -12,6 +12,7 @@ mod dns_certificates;
 mod drills;
 mod elsewhere;
 mod first_hour;
+mod home_data;
 mod identity;
 mod image_updates;
 mod keeping;

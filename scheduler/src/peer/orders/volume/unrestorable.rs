@@ -33,7 +33,7 @@ fn lack_of_machines(known: &Knowledge, spec: &ServiceSpec) -> Option<String> {
     );
     let why = match able[..] {
         // Nodes look for a device only after a service has asked for it.
-        [] if spec.needed_devices().next().is_some() => return None,
+        [] if spec.needed_equipment().next().is_some() => return None,
         [] => {
             return Some(format!(
                 "no manager that is up may run service {name}, and only managers make copies of volumes"
