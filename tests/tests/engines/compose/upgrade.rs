@@ -1,6 +1,6 @@
-//! Three machines with the release of format 1 are upgraded as the book says.
+//! Three machines with an earlier release are upgraded as the book says.
 
-use shoal_tests::{Lab, released_binary};
+use shoal_tests::{Lab, latest_binary, leaves_out, released_binary};
 
 use super::App;
 
@@ -98,4 +98,61 @@ fn a_stack_of_format_1_keeps_its_secret_config_network_labels_and_volumes() {
             "hush\none\none",
         );
     }
+}
+
+#[test]
+fn standbys_snapshots_and_a_moved_folder_of_the_latest_release_go_on_without_a_new_copy() {
+    const MEBIBYTES: u64 = 40;
+    let Some(released) = latest_binary().filter(|_| !leaves_out("the upgrade of copies")) else {
+        return;
+    };
+    let path = released.display().to_string();
+    let Some(lab) = Lab::up_with(3, "SHOAL", &path) else {
+        return;
+    };
+    let app = App::new(
+        &lab,
+        "kept",
+        "services: {db: {IDLE, volumes: ['./data:/data']}}",
+    );
+    let old = |script: &str| script.replace("shoal ", &format!("{path} "));
+    lab.wait_for_voters();
+    app.sh(&old(&format!(
+        "mkdir data; head -c {MEBIBYTES}M /dev/urandom >data/film; cp data/film .; echo 1 >data/row
+        shoal compose up -d --copies 2 --copy-every 10s --restore-after 10s"
+    )));
+    let is_current = "shoal volume ls | grep -c '^kept_.*up to date.*up to date'";
+    app.soon(&old(is_current), "1");
+    let snapshot = app.sh(&old("shoal snapshot create kept | head -n 1"));
+    app.sh(&old("shoal volume move kept_db 1 m2"));
+    app.soon(
+        &old("shoal compose exec db sh -c 'echo 2 >/data/row' && echo done"),
+        "done",
+    );
+    let in_standby = "cat /var/lib/docker/shoal-standbys/*/kept_db.1/files/*/row";
+    app.soon(in_standby, "2");
+
+    let sent = || {
+        let count = "cat /sys/class/net/eth0/statistics/tx_bytes";
+        app.on(2, count).ok().parse::<u64>().unwrap()
+    };
+    let before = sent();
+    for machine in ["1", "2", "3"] {
+        lab.run(&["agent", machine]).ok();
+    }
+    app.soon("c exec db sh -c 'echo 3 >/data/row' && echo done", "done");
+    for machine in [1, 3] {
+        app.soon_on(machine, in_standby, "3");
+    }
+    app.soon("cat data/row", "3");
+    assert!(sent() - before < (MEBIBYTES << 20) / 10);
+    assert_eq!(
+        app.sh(&format!("shoal snapshot get {snapshot} db:/data/row")),
+        "1"
+    );
+    app.sh("shoal volume move kept m1");
+    app.soon(
+        "touch data/row && cmp film data/film && cat data/row && ls -d data*",
+        "3\ndata",
+    );
 }
