@@ -62,6 +62,7 @@ pub(crate) const PARTS: &[Part] = &[
     part("writable-config", "config", 25, "", r#"{"services": {"db": {"volumes": ["./conf:/conf"]}}}"#),
     part("read-only-config", "config", 25, "", r#"{"services": {"db": {"volumes": ["./conf:/conf:ro"]}}}"#),
     part("pull-always", "pull", 15, "", r#"{"all": {"pull_policy": "always"}}"#),
+    part("cache", "cache", 30, "", r#"{"services": {"db": {"x-shoal": {"exclude": ["/data/cache/"]}}}}"#),
     // This concerns only the registry.
     part("two-platforms", "platforms", 50, "", "{}"),
 ];

@@ -59,6 +59,25 @@ until_copied() {
     timeout 200 sh -c "until shoal status | grep -q '^$APP .*2 of 2 copies'; do sleep 2; done"
 }
 
+# Repeats a command until it succeeds, for at most a minute.
+soon() {
+    for _ in $(seq 60); do
+        "$@" && return
+        sleep 1
+    done
+    return 1
+}
+
+fill_cache() { c exec -T db sh -c 'mkdir -p /data/cache; touch /data/cache/filled /data/filled'; }
+
+# These look at the standby of machine 2.
+is_copied() { elsewhere sh -c "ls /var/lib/docker/shoal-standbys/*/${APP}_*/files/*/$1"; }
+is_last_write_copied() {
+    elsewhere sh -c "tail -n 1 /var/lib/docker/shoal-standbys/*/${APP}_*/files/*/ledger" | grep -q ^end
+}
+
+is_folder_current() { [ "$(grep ^start data/ledger)" = "$(c exec -T db grep ^start /data/ledger)" ]; }
+
 until_restores_are_on() {
     while shoal service inspect --format '{{json .Spec}} {{json .UpdateStatus}}' "${APP}_db" | grep -Eq '"never"|"updating"'; do
         sleep 2

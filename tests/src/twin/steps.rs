@@ -148,6 +148,11 @@ pub(crate) const STEPS: &[Step] = &[
     // Steps of Shoal alone.
     step("wait", 2, "made", "").both("sleep 25"),
     step("copies", 10, "shoal !copies", "copies made runs !stopped !edited").both("c up -d").shoal("c up -d --copies 2 --copy-every 10s --restore-after 20s"),
+    step("quick-copies", 5, "shoal !copies", "copies made runs !stopped !edited").both("c up -d").shoal("c up -d --copies 2 --restore-after 20s"),
+    step("down-into-copies", 6, "shoal made runs copies three !away !stopped !unnamed-volume", UP).both("c down; c up -d").shoal("until_copied; c down; soon is_last_write_copied; c up -d").costs(Cost::Any),
+    step("fill-cache", 10, "shoal made runs copies three !away !stopped cache", "").both("fill_cache").shoal("fill_cache; soon is_copied filled; ! is_copied cache/filled"),
+    step("read-folder", 10, "made runs !stopped folder away", "").both("soon is_folder_current"),
+    step("move-app", 3, "shoal made runs three !stopped", "away").shoal("shoal volume move $APP $(other_machine)").costs(Cost::Restart),
     step("move", 6, "shoal made runs three !stopped", "away").shoal("shoal volume move ${APP}_db 1 $(other_machine)").costs(Cost::Restart),
     step("move-migration", 0, "shoal made runs three !stopped migration", "away").shoal("shoal volume move ${APP}_migrate 1 $(other_machine)").costs(Cost::Restart),
     step("snapshot", 2, "shoal made", "").shoal("shoal snapshot create $APP"),

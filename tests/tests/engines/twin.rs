@@ -10,6 +10,8 @@ const SHORTENED: &[&str] = &[
     "folder port slow-check: JOIN begin restart move leave",
     "volume port quick-check: JOIN begin copies wait leave",
     "volume front failing-check always: JOIN begin up-and-wait copies move docker-stop leave",
+    // Data.
+    "folder port always cache: JOIN begin quick-copies fill-cache down-into-copies move-app read-folder leave",
     // Updates.
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",
