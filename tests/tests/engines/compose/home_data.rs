@@ -135,15 +135,18 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
     app.sh(&usb.mount());
     lab.run(&["mend", "1"]).ok();
     app.soon("shoal node ls | grep -c Ready", "3");
-    let move_back = "shoal volume move home m1 2>&1";
+    let move_back = "shoal volume move home m1";
     app.soon(
         "shoal why home_db | grep -c 'm1 .*has no share .*/srv/nas'",
         "1",
     );
     assert!(!app.sh("shoal status 2>&1").contains("move back"));
     app.sh(mount_nas);
-    app.soon(&format!("{move_back} | grep -c \"can't keep .link\""), "1");
-    app.soon("c exec db rm /photos/link && echo done", "done");
+    app.soon(
+        &format!("{move_back} 2>&1 | grep -c \"can't keep .link\""),
+        "1",
+    );
+    app.soon("c exec db busybox rm /photos/link && echo done", "done");
     app.soon(
         &format!("{move_back} >/dev/null || true; c ps --format '{{{{.Node}}}}' db"),
         "m1",
