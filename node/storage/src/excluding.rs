@@ -125,11 +125,20 @@ pub(crate) fn restic_options<'a>(
         options.extend(exclusions.patterns.iter().map(|pattern| {
             let folder = PathBuf::from_iter(top.join(name).join(&pattern.folder).components());
             let between = if pattern.is_at_any_depth { "/**/" } else { "/" };
-            let folder = crate::snapshots::restic::literal(&folder);
+            let folder = literal(&folder);
             format!("--exclude={folder}{between}{}", pattern.names.join("/"))
         }));
     }
     options
+}
+
+/// A pattern of restic that matches only this path.
+pub(crate) fn literal(path: &Path) -> String {
+    let escaped = |one: char| {
+        let escape = r"\*?[".contains(one).then_some('\\');
+        escape.into_iter().chain([one])
+    };
+    path.to_string_lossy().chars().flat_map(escaped).collect()
 }
 
 #[cfg(test)]

@@ -23,7 +23,6 @@ const READERS_OF_OTHERS: &[&str] = &[
     "node/runtime/src/docker/late_guests.rs",
     "node/storage/src/copies/extracting.rs",
     "node/storage/src/rsync.rs",
-    "node/storage/src/snapshots/restic.rs",
     "node/storage/src/snapshots/restic_errors.rs",
     "scheduler/src/recording/file.rs",
     "scheduler/src/view/failures.rs",

@@ -19,7 +19,6 @@ use super::{
     coverage::Coverage,
     draft::{Draft, MOUNTS},
     project::Project,
-    shares::Shares,
     travelling,
 };
 use crate::FilePlan;
@@ -47,18 +46,19 @@ pub(super) fn overlap(one: &Path, other: &Path) -> bool {
 }
 
 impl Folders<'_> {
-    /// Changes the bind mounts of all services, and adds secrets to `files`. New folders get no node yet.
+    /// Changes the bind mounts of all services, and adds secrets to `files`. New folders get no node yet. `attach_share` returns
+    /// whether a mount is on a share.
     pub(super) fn assign(
         &self,
         drafts: &mut [Draft],
         files: &mut Vec<FilePlan>,
         coverage: &mut Coverage,
-        shares: &Shares,
+        attach_share: impl Fn(&mut Draft, &Mount) -> bool,
     ) -> Result<(), CliError> {
         let mut binds = Vec::new();
         for (index, draft) in drafts.iter_mut().enumerate() {
             let mut own = self.binds_with_data(draft)?;
-            own.retain(|mount| !shares.attach(self.project.name(), draft, mount));
+            own.retain(|mount| !attach_share(draft, mount));
             binds.extend(own.into_iter().map(|mount| (index, mount)));
         }
         let written = Vec::from_iter(

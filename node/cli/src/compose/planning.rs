@@ -137,7 +137,12 @@ impl<'a> Planning<'a> {
         };
         let mut coverage = Coverage::fetch(session, project.name(), cluster, copies).await?;
         let shares = super::shares::Shares::find(session, &folders, &drafts).await;
-        folders.assign(&mut drafts, &mut plan.files, &mut coverage, &shares)?;
+        folders.assign(
+            &mut drafts,
+            &mut plan.files,
+            &mut coverage,
+            |draft, mount| shares.attach(project.name(), draft, mount),
+        )?;
         (shares.notes.iter())
             .chain(&coverage.warnings)
             .chain(&idle_exclusions(&drafts))

@@ -26,11 +26,12 @@ use super::{
 };
 use crate::{
     Shared,
+    excluding::literal,
     files::{self, SPARE_BYTES},
     repository,
     reservation::Reservation,
     rsync,
-    snapshots::restic::{Restic, Run, literal},
+    snapshots::restic::{Restic, Run},
     standbys::{origin, replacing},
     survey::PARTIAL_LABEL,
 };

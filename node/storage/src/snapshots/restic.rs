@@ -70,15 +70,6 @@ pub(crate) struct Run<'a> {
     pub(crate) stands_for: Option<RunName>,
 }
 
-/// A pattern of restic that matches only this path.
-pub(crate) fn literal(path: &Path) -> String {
-    let escaped = |one: char| {
-        let escape = r"\*?[".contains(one).then_some('\\');
-        escape.into_iter().chain([one])
-    };
-    path.to_string_lossy().chars().flat_map(escaped).collect()
-}
-
 /// The folder in which restic sees [volumes](Run::volumes).
 pub(crate) fn volumes_folder(data_dir: &Path) -> PathBuf {
     data_dir.join("volumes")
