@@ -30,6 +30,8 @@ pub struct Exclusions {
     pub patterns: Vec<Pattern>,
     /// Whether a folder with a `CACHEDIR.TAG` keeps only that file.
     pub has_tagged_caches: bool,
+    /// Whether a standby keeps those of these files that it has. A move sends them, and a round in between must not undo that.
+    pub spares_copies: bool,
 }
 
 impl Pattern {

@@ -130,6 +130,13 @@ impl Sender {
         if lacks_some && !has_files {
             return Err(Error::AllLeftOut);
         }
+        for whole in self.volumes.iter().filter_map(Volume::spared) {
+            whole.walk(&mut |found| {
+                let (key, inode) = (found.entry.key(), found.entry.inode);
+                (passing.links.iter_mut()).for_each(|link| link.keep(key, inode));
+                passing.check()
+            })?;
+        }
         let (mut outcome, since) = (passing.outcome, passing.now() - SETTLED_AFTER);
         for link in &mut self.links {
             outcome.has_changes |= link.end_pass(since);

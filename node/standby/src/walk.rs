@@ -156,6 +156,12 @@ impl Volume {
         Ok(all)
     }
 
+    /// The same with all its files, if its standbys must keep those that are left out.
+    pub(crate) fn spared(&self) -> Option<Self> {
+        let spares = self.exclusions.as_ref()?.spares_copies;
+        spares.then(|| Self::new(self.name.clone(), self.path.clone(), self.hidden.clone()))
+    }
+
     /// Whether a path of the copy belongs to this volume, and nothing is there any more.
     pub(crate) fn has_lost(&self, path: &[u8]) -> bool {
         let inside = path

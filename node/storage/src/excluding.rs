@@ -53,7 +53,7 @@ fn of_volume<'a>(specs: impl Iterator<Item = &'a ServiceSpec>, name: &str) -> Op
                 all.has_tagged_caches |= exclusion == Exclusion::TaggedCaches;
                 let places = places(spec, mount).into_iter();
                 all.patterns.extend(
-                    places.filter_map(|(target, folder)| pattern(&exclusion, target, folder)),
+                    places.flat_map(|(target, folder)| patterns(&exclusion, target, &folder)),
                 );
             }
         }
@@ -88,26 +88,31 @@ fn places<'a>(spec: &'a ServiceSpec, volume: &'a Mount) -> Vec<(&'a str, PathBuf
     binds.filter_map(place).collect()
 }
 
-/// The part of an exclusion that concerns the folder which is mounted at `target`.
-fn pattern(exclusion: &Exclusion<'_>, target: &str, folder: PathBuf) -> Option<Pattern> {
-    let (names, is_at_any_depth) = match exclusion {
-        Exclusion::TaggedCaches => return None,
-        Exclusion::Anywhere(names) => (&names[..], true),
-        Exclusion::FromRoot(names) => {
-            let above = Vec::from_iter(target.split('/').filter(|name| !name.is_empty()));
-            let mut pairs = names.iter().zip(&above);
-            if !pairs.all(|(pattern, name)| name_matches(pattern, name.as_bytes())) {
-                return None;
-            }
-            let rest = names.get(above.len()..).filter(|rest| !rest.is_empty());
-            (rest.unwrap_or(&["*"]), false)
-        }
+/// The parts of an exclusion that concern the folder which is mounted at `target`.
+fn patterns(exclusion: &Exclusion<'_>, target: &str, folder: &Path) -> Vec<Pattern> {
+    let above = Vec::from_iter(target.split('/').filter(|name| !name.is_empty()));
+    let agree = |names: &[&str], own: &[&str]| {
+        let mut pairs = names.iter().zip(own);
+        pairs.all(|(pattern, name)| name_matches(pattern, name.as_bytes()))
     };
-    Some(Pattern {
-        folder,
+    let pattern = |names: &[&str], is_at_any_depth| Pattern {
+        folder: folder.to_owned(),
         names: names.iter().map(ToString::to_string).collect(),
         is_at_any_depth,
-    })
+    };
+    match exclusion {
+        Exclusion::FromRoot(names) if agree(names, &above) => {
+            let rest = names.get(above.len()..).filter(|rest| !rest.is_empty());
+            vec![pattern(rest.unwrap_or(&["*"]), false)]
+        }
+        // Its first names may be the last ones of the target.
+        Exclusion::Anywhere(names) => (1..names.len().min(above.len() + 1))
+            .filter(|count| agree(names, &above[above.len() - count..]))
+            .map(|count| pattern(&names[count..], false))
+            .chain([pattern(names, true)])
+            .collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// The options with which restic leaves out the same files. `top`: the folder in which it sees the volumes with these names.
@@ -152,7 +157,7 @@ mod tests {
         let extras = json!({"Folders": [{"Path": "/srv/app", "Anchor": "/.shoal/folder"}]});
         let spec: ServiceSpec = serde_json::from_value(json!({
             "Labels": {
-                "shoal.exclude": "/cache,/con*/thumbs/,*.tmp,/elsewhere/a",
+                "shoal.exclude": "/cache,/con*/thumbs/,*.tmp,/elsewhere/a,config/log",
                 "shoal.container": extras.to_string(),
             },
             "TaskTemplate": {"ContainerSpec": {"Mounts": [
@@ -171,8 +176,11 @@ mod tests {
             [
                 "--exclude=/v/cache-2/*",
                 "--exclude=/v/cache-2/**/*.tmp",
+                "--exclude=/v/cache-2/**/config/log",
                 r"--exclude=/v/folder/a\*/thumbs/*",
                 r"--exclude=/v/folder/a\*/**/*.tmp",
+                r"--exclude=/v/folder/a\*/log",
+                r"--exclude=/v/folder/a\*/**/config/log",
             ]
         );
     }

@@ -143,7 +143,7 @@ fn is_of_system(path: &Path) -> bool {
 }
 
 #[cfg(target_os = "linux")]
-pub(super) fn is_remote(path: &Path) -> bool {
+fn is_remote(path: &Path) -> bool {
     /// The numbers that statfs(2) gives to NFS, SMB, CIFS, SMB2, Ceph, 9P, AFS and FUSE, which sshfs, rclone and GlusterFS use.
     const REMOTE_TYPES: [u32; 8] = [
         0x6969,
@@ -169,7 +169,7 @@ pub(super) fn is_remote(path: &Path) -> bool {
 
 /// No task uses the folders of such a computer.
 #[cfg(not(target_os = "linux"))]
-pub(super) const fn is_remote(_: &Path) -> bool {
+const fn is_remote(_: &Path) -> bool {
     false
 }
 

@@ -73,11 +73,12 @@ fn groups(specs: &[ServiceSpec], me: &str) -> Vec<Vec<usize>> {
 }
 
 impl Folders<'_> {
-    /// Gives each service with data its first home, and each new folder its node.
+    /// Gives each service with data its first home, and each new folder its node. `lacking_shares`: ids of nodes, each with a share.
     pub(super) async fn choose_homes(
         &self,
         session: &mut Session,
         drafts: &mut [Draft],
+        lacking_shares: &BTreeSet<(String, String)>,
     ) -> Result<(), CliError> {
         let joined = super::other_apps::join(session, drafts).await?;
         let (specs, mut warnings) = (
@@ -104,7 +105,11 @@ impl Folders<'_> {
             if !has_data && members.len() == 1 {
                 continue;
             }
-            let home = self.home_for(&members, roomy)?;
+            let has_shares = |id: &str| {
+                let mut all = members.iter().flat_map(|spec| spec.shares_in_use());
+                all.all(|share| !lacking_shares.contains(&(id.to_owned(), share.to_string())))
+            };
+            let home = self.home_for(&members, roomy, has_shares)?;
             for index in group.into_iter().filter(|_| has_data) {
                 if home != self.cluster.me {
                     check_volumes(session, self.cluster, &specs[index], &home).await?;
@@ -129,7 +134,12 @@ impl Folders<'_> {
         bound_paths(spec).any(|path| !everywhere().any(|top| Path::new(path).starts_with(top)))
     }
 
-    fn home_for(&self, members: &[&ServiceSpec], roomy: &str) -> Result<String, CliError> {
+    fn home_for(
+        &self,
+        members: &[&ServiceSpec],
+        roomy: &str,
+        has_shares: impl Fn(&str) -> bool,
+    ) -> Result<String, CliError> {
         let cluster = self.cluster;
         let deployed = self
             .deployed
@@ -161,6 +171,7 @@ impl Folders<'_> {
             (
                 node.status.state != "ready",
                 node.spec.availability != Availability::Active,
+                !has_shares(&node.id),
                 Some(node.id.as_str()) != with_project,
                 node.id != roomy,
             )

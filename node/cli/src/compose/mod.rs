@@ -17,6 +17,7 @@ mod docker;
 mod down;
 mod draft;
 mod events;
+mod exclusions;
 mod exec;
 mod folders;
 mod fresh_start;

@@ -145,9 +145,11 @@ impl<'a> Planning<'a> {
         )?;
         (shares.notes.iter())
             .chain(&coverage.warnings)
-            .chain(&idle_exclusions(&drafts))
+            .chain(&super::exclusions::warnings(&drafts))
             .try_for_each(|warning| session.out.note(warning))?;
-        folders.choose_homes(session, &mut drafts).await?;
+        folders
+            .choose_homes(session, &mut drafts, &shares.lacking)
+            .await?;
         copies
             .apply(&mut drafts, cluster)
             .iter()
@@ -242,27 +244,4 @@ fn scale(drafts: &mut [Draft], wanted: &[(String, u64)]) -> Result<(), CliError>
         draft.json["Mode"]["Replicated"]["Replicas"] = (*count).into();
     }
     Ok(())
-}
-
-/// Warns of patterns that lead into no mount, such as paths of the machine.
-fn idle_exclusions(drafts: &[Draft]) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (draft, spec) in drafts.iter().map(|one| (one, one.spec())) {
-        for exclusion in spec.exclusions() {
-            let shoal_scheduler::spec::Exclusion::FromRoot(names) = exclusion else {
-                continue;
-            };
-            let mut mounts = spec.container().mounts.iter();
-            let is_reached = mounts.any(|mount| {
-                let own = mount.target.split('/').filter(|name| !name.is_empty());
-                let mut pairs = own.zip(&names);
-                !mount.read_only && pairs.all(|(own, name)| own == *name || name.contains('*'))
-            });
-            warnings.extend((!is_reached).then(|| {
-                let (service, path) = (&draft.name, names.join("/"));
-                format!("warning: service {service} excludes /{path}, but writes to no volume or folder there. Patterns are paths in the container")
-            }));
-        }
-    }
-    warnings
 }

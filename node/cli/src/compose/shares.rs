@@ -12,7 +12,6 @@ use shoal_compose::volume_name;
 use shoal_scheduler::spec::{Folder, Mount, MountType, ServiceSpec, Share};
 
 use super::{
-    coverage::is_remote,
     draft::{Draft, MOUNTS},
     folders::{Folders, anchors_of},
     homes::has_files,
@@ -26,11 +25,14 @@ const HOMES: &str = "/.shoal-shares/";
 pub(super) struct Shares {
     /// The share of each such source, as a line of [`ServiceSpec::SHARES_LABEL`].
     of_sources: BTreeMap<PathBuf, String>,
+    /// The ids of nodes, each with a share that it can't use now.
+    pub(super) lacking: BTreeSet<(String, String)>,
     pub(super) notes: BTreeSet<String>,
 }
 
 /// What a machine has at a path.
 struct Answer {
+    node: String,
     machine: String,
     found: Option<FoundShare>,
 }
@@ -49,25 +51,74 @@ fn line_of(found: &FoundShare) -> String {
     Share { source, point }.to_string()
 }
 
-/// The machines that lack a share, if all others have the same files in it.
-fn prove<'a>(line: &str, answers: &'a [Answer]) -> Result<Vec<&'a str>, Doubt> {
-    let contents = |one: &'a Answer| {
-        let found = one.found.as_ref().filter(|found| line_of(found) == line);
+impl Answer {
+    /// `None`: this share is not mounted, or does not answer.
+    fn contents(&self, line: &str) -> Option<&String> {
+        let found = self.found.as_ref().filter(|found| line_of(found) == line);
         found?.contents.as_ref()
-    };
-    let (having, lacking): (Vec<_>, Vec<_>) =
-        answers.iter().partition(|one| contents(one).is_some());
-    let [first, rest @ ..] = &having[..] else {
-        return Err(Doubt::Alone);
-    };
-    match rest.iter().find(|one| contents(one) != contents(first)) {
-        Some(other) => Err(Doubt::Different(format!(
-            "{} and {}",
-            first.machine, other.machine
-        ))),
-        None if rest.is_empty() => Err(Doubt::Alone),
-        None => Ok(lacking.iter().map(|one| one.machine.as_str()).collect()),
     }
+}
+
+/// The share with a path. `answers`: this machine's first. `used`: the one that the app has. `home`: the id of the node to which
+/// the path has tied the app.
+fn choose(
+    answers: &[Answer],
+    used: Option<String>,
+    home: Option<&str>,
+) -> Result<Option<String>, (String, Doubt)> {
+    let Some(own) = answers.first() else {
+        return Ok(used);
+    };
+    // Only its own machine can show that a folder with a home is on the share.
+    if home.is_some_and(|node| node != own.node || own.found.is_none()) {
+        return Ok(used);
+    }
+    let mounted = answers.iter().filter_map(|one| one.found.as_ref());
+    let first = own
+        .found
+        .iter()
+        .chain(mounted.filter(|one| one.contents.is_some()))
+        .next();
+    let Some(line) = first
+        .map(line_of)
+        .filter(|line| Share::parse(line).is_some())
+    else {
+        return Ok(used);
+    };
+    let is_mounted = own.contents(&line).is_some();
+    if used
+        .as_ref()
+        .is_some_and(|used| !is_mounted || *used == line)
+    {
+        return Ok(used);
+    }
+    let having = Vec::from_iter(answers.iter().filter(|one| one.contents(&line).is_some()));
+    let differs = |one: &&&Answer| one.contents(&line) != having[0].contents(&line);
+    if let Some(other) = having.iter().find(differs) {
+        let names = format!("{} and {}", having[0].machine, other.machine);
+        return Err((line, Doubt::Different(names)));
+    }
+    match having.len() {
+        2.. => Ok(Some(line)),
+        1 if is_mounted && answers.len() > 1 => Err((line, Doubt::Alone)),
+        // This machine has had it, and now has only its mount point.
+        count => {
+            let has_had = own.found.is_some() && !is_mounted && (count == 1 || home.is_none());
+            Ok(has_had.then_some(line))
+        }
+    }
+}
+
+/// This reads only the kernel's table, because the server may hang.
+#[cfg(target_os = "linux")]
+fn is_share(path: &Path) -> bool {
+    shoal_host::shares::Mounted::around(path) != shoal_host::shares::Mounted::Other
+}
+
+/// No task uses the folders of such a computer.
+#[cfg(not(target_os = "linux"))]
+const fn is_share(_: &Path) -> bool {
+    false
 }
 
 impl Shares {
@@ -94,49 +145,36 @@ impl Shares {
         folders: &Folders<'_>,
         path: &Path,
     ) -> Option<String> {
-        let cluster = folders.cluster;
         let mut used = (folders.deployed.iter()).flat_map(|one| one.spec.shares_in_use());
         let used = used.find(|one| one.has(path)).map(|one| one.to_string());
         // A local folder with files is no share, and needs no question.
-        let is_local = |path: &Path| !is_remote(path) && has_files(&path.to_string_lossy());
-        if !cluster.is_local || is_local(path) {
+        if !folders.cluster.is_local || (!is_share(path) && has_files(&path.to_string_lossy())) {
             return used;
         }
         let Some(answers) = ask(session, folders, path).await else {
             return used;
         };
-        let (own, home) = (answers.first()?.found.as_ref(), folders.home_of(path));
-        let is_mounted = own.is_some_and(|found| found.contents.is_some());
-        if !is_mounted && (used.is_some() || own.is_some()) && home.is_none() {
-            return used.or(own.map(line_of));
-        }
-        // Only its own machine can show that a folder with a home is on the share.
-        if home.is_some_and(|(_, node)| node != cluster.me || !is_mounted) {
-            return used;
-        }
-        let mut mounted = answers.iter().filter_map(|one| one.found.as_ref());
-        let line = line_of(mounted.find(|found| found.contents.is_some())?);
-        Share::parse(&line)?;
-        let (note, is_shared) = match prove(&line, &answers) {
-            Ok(lacking) if lacking.is_empty() => return Some(line),
-            Ok(lacking) => (
-                format!(
-                    "warning: share {line} is not mounted on {}, so its services can't run there",
-                    lacking.join(", ")
-                ),
-                true,
-            ),
-            Err(_) if used.as_ref() == Some(&line) => return used,
-            Err(_) if !is_mounted || answers.len() == 1 => return None,
-            Err(doubt) => (
-                format!(
+        let home = folders.home_of(path).map(|(_, node)| node);
+        let line = match choose(&answers, used, home) {
+            Ok(line) => line?,
+            Err((line, doubt)) => {
+                let note = format!(
                     "warning: share {line} keeps its services on this machine, because {doubt}"
-                ),
-                false,
-            ),
+                );
+                self.notes.insert(harmless(&note));
+                return None;
+            }
         };
-        self.notes.insert(harmless(&note));
-        is_shared.then_some(line)
+        let lacking = Vec::from_iter(answers.iter().filter(|one| one.contents(&line).is_none()));
+        if !lacking.is_empty() {
+            let names = Vec::from_iter(lacking.iter().map(|one| one.machine.as_str())).join(", ");
+            self.notes.insert(harmless(&format!(
+                "warning: share {line} is not mounted on {names}, or does not answer, so its services can't start there"
+            )));
+        }
+        self.lacking
+            .extend(lacking.iter().map(|one| (one.node.clone(), line.clone())));
+        Some(line)
     }
 
     /// Returns whether a bind mount is on a share. The service then needs that share.
@@ -196,6 +234,7 @@ async fn ask(session: &Session, folders: &Folders<'_>, path: &Path) -> Option<Ve
     nodes.sort_by_key(|node| node.id != cluster.me);
     let asking = nodes.into_iter().map(|node| async move {
         Some(Answer {
+            node: node.id.clone(),
             machine: node.description.hostname.clone(),
             found: job(session, Some(&node.id), question).await.ok()?,
         })
@@ -207,33 +246,47 @@ async fn ask(session: &Session, folders: &Folders<'_>, path: &Path) -> Option<Ve
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_share_is_the_same_if_two_machines_have_it_with_the_same_files() {
-        let answer = |machine: &str, source: &str, contents: Option<&str>| {
+    const LINE: &str = "nas:/a at /mnt";
+
+    /// For each machine: `-` for nothing, `?` for a share that it has had, `x` for another share, or else a digest.
+    fn answers(states: &str) -> Vec<Answer> {
+        let answer = |(number, state): (u8, char)| {
             let mut found = FoundShare::default();
-            (found.source, found.point) = (source.to_owned(), "/mnt".to_owned());
-            found.contents = contents.map(str::to_owned);
+            found.source = if state == 'x' { "nas:/b" } else { "nas:/a" }.to_owned();
+            (found.point, found.contents) =
+                ("/mnt".to_owned(), (state != '?').then(|| state.into()));
             Answer {
-                machine: machine.to_owned(),
-                found: Some(found),
+                node: format!("m{number}"),
+                machine: format!("m{number}"),
+                found: (state != '-').then_some(found),
             }
         };
-        for (second, third, expected) in [
-            (("nas:/a", Some("1")), ("nas:/a", Some("1")), Ok(vec![])),
-            (("nas:/a", Some("1")), ("nas:/a", None), Ok(vec!["m3"])),
-            (("nas:/b", Some("1")), ("nas:/a", None), Err(Doubt::Alone)),
-            (
-                ("nas:/a", Some("1")),
-                ("nas:/a", Some("2")),
-                Err(Doubt::Different("m1 and m3".to_owned())),
-            ),
+        (1..).zip(states.chars()).map(answer).collect()
+    }
+
+    #[test]
+    fn a_path_is_on_a_share_if_two_machines_show_that_or_the_app_would_get_its_mount_point() {
+        let different = Err(Doubt::Different("m1 and m3".to_owned()));
+        for (states, is_used, home, expected) in [
+            ("11-", false, None, Ok(true)),
+            ("11-", false, Some("m1"), Ok(true)),
+            ("-11", false, None, Ok(true)),
+            ("-11", false, Some("m1"), Ok(false)),
+            ("11-", false, Some("m3"), Ok(false)),
+            ("-1-", false, None, Ok(false)),
+            ("1x-", false, None, Err(Doubt::Alone)),
+            ("1", false, None, Ok(false)),
+            ("112", false, None, different),
+            ("112", true, None, Ok(true)),
+            ("---", true, None, Ok(true)),
+            ("???", false, None, Ok(true)),
+            ("???", false, Some("m1"), Ok(false)),
+            ("?1-", false, Some("m1"), Ok(true)),
         ] {
-            let answers = [
-                answer("m1", "nas:/a", Some("1")),
-                answer("m2", second.0, second.1),
-                answer("m3", third.0, third.1),
-            ];
-            assert_eq!(prove("nas:/a at /mnt", &answers), expected);
+            let chosen = choose(&answers(states), is_used.then(|| LINE.to_owned()), home);
+            let chosen = chosen.map_err(|(_, doubt)| doubt);
+            let expected = expected.map(|is_share| is_share.then(|| LINE.to_owned()));
+            assert_eq!(chosen, expected, "{states} {is_used} {home:?}");
         }
     }
 }

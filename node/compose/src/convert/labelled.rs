@@ -33,8 +33,8 @@ impl Stack<'_> {
         });
         let kept = list(kept.collect());
         let excluded = shoal.texts_of("exclude");
-        if excluded.iter().any(|one| one.contains(',')) {
-            let words = "a pattern can't have a comma: write * in its place";
+        if excluded.iter().any(|one| one.contains([',', '{'])) {
+            let words = "a pattern can't have commas or braces: write a list of patterns";
             self.error(shoal.at, &format!("{path}.x-shoal.exclude"), words);
         }
         let labels = [

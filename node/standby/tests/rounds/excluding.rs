@@ -28,6 +28,11 @@ fn a_cache_leaves_the_standby_and_its_changes_cause_no_round() {
         pattern("app", "*.tmp", true),
     ];
     pair.exclusions.has_tagged_caches = true;
+    pair.exclusions.spares_copies = true;
+    pair.round().unwrap();
+    pair.assert_has(&pair.home());
+
+    pair.exclusions.spares_copies = false;
     pair.round().unwrap();
     pair.sh(r#"cd "$0"; test "$(find . -mindepth 1 | LC_ALL=C sort | xargs)" = "./app ./app/deep ./app/deep/thumbs ./app/deep/thumbs/x ./app/thumbs ./db ./forged ./forged/CACHEDIR.TAG ./forged/x ./tagged ./tagged/CACHEDIR.TAG ./x.tmp"
         test $(stat -c %a app/thumbs) = 750"#);

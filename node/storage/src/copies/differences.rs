@@ -102,7 +102,13 @@ impl Differences {
         for (name, top) in volumes {
             listed.contains(&key(&top.join(""))).then_some(())?;
             let walked = files::walk(top, |inside, found, is_in_surplus| {
-                if stays(&top.join(inside)) {
+                let own = top.join(inside);
+                let next_left_out = left_out.range(own.clone()..).next();
+                if stays(&own)
+                    || next_left_out.is_some_and(|below| {
+                        below.starts_with(&own) && !listed.contains(&key(&own))
+                    })
+                {
                     return Ok(false);
                 }
                 let is_surplus = !listed.contains(&key(&top.join(inside)));

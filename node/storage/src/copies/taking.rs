@@ -154,7 +154,7 @@ pub(super) async fn take(
     let (taken, pause, burden) = match reserve(shared, &jobs[0]).await {
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
-            subject.is_awaited = has_planned_work(shared, slot)
+            subject.is_awaited = shared.has_planned_work(slot)
                 && subject.writers().await.is_ok_and(|all| all.is_empty());
             let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
             let is_unchanged = taken
@@ -201,13 +201,6 @@ pub(super) async fn take(
         locked(&shared.taking.long_pauses).remove(slot);
     }
     results
-}
-
-/// Whether the data of a slot moves, or its app has an operation.
-fn has_planned_work(shared: &Shared, slot: &str) -> bool {
-    let overview = shared.overview.borrow();
-    let own = overview.copied.iter().filter(|one| one.name == slot);
-    (own.flat_map(|one| &one.services)).any(|id| overview.planned.services.contains(id))
 }
 
 /// Tells all nodes whether the copies are up to date. That is a write to all disks, so a short lull does not count.

@@ -85,6 +85,8 @@ struct Tending {
     shown: BTreeMap<PathBuf, Showing>,
     /// The paths beside which a note was written or removed, by the names of their anchors.
     noted: BTreeMap<String, (PathBuf, Option<String>)>,
+    /// The last change of notes. It may hang with a folder's live data, and must not end after a later one.
+    noting: Option<tokio::task::JoinHandle<()>>,
     /// The folders whose trouble the log has told.
     troubled: BTreeSet<PathBuf>,
 }
@@ -148,6 +150,9 @@ impl Tending {
             let done = files::blocking(move || cover::remove(&removing)).await;
             self.checked(&real, done.map(|()| false));
         }
+        if self.noting.as_ref().is_some_and(|last| !last.is_finished()) {
+            return;
+        }
         let gone = (self.noted.iter()).filter(|(name, _)| !notes.contains_key(*name));
         let gone = gone.map(|(_, (path, _))| (path.clone(), None));
         let changed = notes
@@ -160,7 +165,7 @@ impl Tending {
                     .iter()
                     .for_each(|(path, note)| set_note(path, note.as_deref()))
             };
-            let _ = timeout(PACE, tokio::task::spawn_blocking(writing)).await;
+            self.noting = Some(tokio::task::spawn_blocking(writing));
         }
         self.noted = notes;
     }

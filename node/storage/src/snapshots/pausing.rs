@@ -61,6 +61,8 @@ pub(crate) struct ReservedVolumes<'a> {
     pub(crate) seat: Option<Seat>,
     /// Whether an app is down until this work has ended.
     pub(crate) is_awaited: bool,
+    /// Whether the copy replaces them, so that it must lack no file.
+    pub(crate) is_moving: bool,
     /// Whether the engine did not answer, so that no task can be paused.
     pub(crate) lacks_engine: bool,
     /// For how long tasks were paused so far.
@@ -89,6 +91,7 @@ impl<'a> ReservedVolumes<'a> {
             volumes,
             seat: None,
             is_awaited: false,
+            is_moving: false,
             lacks_engine: !shared.has_engine(),
             paused_for: Mutex::default(),
             read_for: Mutex::default(),

@@ -115,6 +115,18 @@ impl Shared {
             .ok()
     }
 
+    /// Whether the data of a slot moves, or its app has an operation.
+    pub(crate) fn has_planned_work(&self, slot: &str) -> bool {
+        let overview = self.overview.borrow();
+        let own = overview.copied.iter().filter(|one| one.name == slot);
+        (own.flat_map(|one| &one.services)).any(|id| overview.planned.services.contains(id))
+    }
+
+    /// Whether copies leave out files of one of these volumes.
+    pub(crate) fn has_exclusions<'a>(&self, volumes: impl IntoIterator<Item = &'a String>) -> bool {
+        !self.excluding.of(&self.view.borrow(), volumes).is_empty()
+    }
+
     /// Whether a node has the data of a standby's slot, and no service uses it.
     fn has_left_data(&self, node: NodeId, name: &str) -> bool {
         let data = self.data.borrow();

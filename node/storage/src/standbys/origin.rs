@@ -68,7 +68,9 @@ pub(super) async fn is_continued(
         .iter()
         .find(|one| one.name == slot)
         .and_then(|one| one.home.parse().ok());
-    let Some(home) = home else {
+    // No copy has had the files that are left out.
+    let Some(home) = home.filter(|_| !shared.has_exclusions(volumes.iter().map(|one| &one.0)))
+    else {
         return false;
     };
     let Ok(Some(origin)) = wire::ask(

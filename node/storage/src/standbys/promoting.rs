@@ -222,6 +222,7 @@ impl<'a> Promotion<'a> {
             self.round.home != self.shared.me().to_string()
                 && one.mismatch().is_none()
                 && !one.is_mirrored()
+                && !self.shared.has_exclusions([&one.name])
         }) else {
             return false;
         };

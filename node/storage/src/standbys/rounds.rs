@@ -57,6 +57,13 @@ impl<'a> ReservedVolumes<'a> {
     ) -> Result<(Session<'a>, Vec<Result<bool, CopyFailure>>), CopyFailure> {
         let Descent { round, aliases } = Descent::of(self.shared, super::slot_of(name));
         let mut session = Session::new(self.shared, name, self.volumes.clone(), aliases);
+        if self.is_moving {
+            session.exclusions.clear();
+        }
+        let may_move = self.shared.has_planned_work(super::slot_of(name));
+        for exclusions in session.exclusions.values_mut() {
+            exclusions.spares_copies = may_move;
+        }
         let offer = RoundOffer {
             name: name.to_owned(),
             bytes: session.bytes(keepers).await?,
@@ -299,7 +306,7 @@ pub(crate) async fn for_move(
         WAIT_MAX,
     )
     .await?;
-    subject.is_awaited = copy.is_last;
+    (subject.is_moving, subject.is_awaited) = (true, copy.is_last);
     let data = copy
         .volumes
         .iter()

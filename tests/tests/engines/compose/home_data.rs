@@ -128,7 +128,7 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
 
     app.on(
         2,
-        "c -p home exec db sh -c 'cd /photos; echo -n dog >2; chown 7 2; ln -s 2 link'",
+        "c -p home exec db sh -c 'touch /data/thumbs/2; cd /photos; echo -n dog >2; chown 7 2; ln -s 2 link'",
     )
     .ok();
     lab.run(&["boot", "1"]).ok();
@@ -155,6 +155,9 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
         "c exec db cat /photos/2 /inbox/1; cat /srv/usb/photos/*",
         "dogmailcatdog",
     );
+    let replaced = "$(shoal snapshot ls home_db | awk '/replaced/ {print $1}')";
+    app.sh(&format!("shoal snapshot get {replaced} db:/data/thumbs/1"));
+    assert_eq!(app.sh("ls -d data* data/thumbs/*"), "data\ndata/thumbs/2");
 }
 
 #[test]
@@ -165,10 +168,10 @@ fn a_backup_lacks_caches_an_undo_keeps_them_and_only_a_living_restic_keeps_its_l
     );
     let app = App::new(turn.lab(), "thumbs", &file);
     app.sh(&format!("{CACHES}; V=1 c up -d; V=2 c up -d"));
-    app.sh("touch data/thumbs/2 data/b.tmp data/new; c -p thumbs undo");
+    app.sh("mkdir data/later; touch data/thumbs/2 data/later/b.tmp data/later/new data/new; c -p thumbs undo");
     assert_eq!(
         app.sh("cd data; find . -type f | sort | xargs"),
-        "./a.tmp ./b.tmp ./build/1 ./build/CACHEDIR.TAG ./db ./thumbs/1 ./thumbs/2"
+        "./a.tmp ./build/1 ./build/CACHEDIR.TAG ./db ./later/b.tmp ./thumbs/1 ./thumbs/2"
     );
 
     let backup = |script: &str| {
@@ -179,7 +182,7 @@ fn a_backup_lacks_caches_an_undo_keeps_them_and_only_a_living_restic_keeps_its_l
         "shoal backup create >/dev/null; for id in $(restic list -q snapshots); do restic ls -q $id; done |
         sed -n 's|^/thumbs_data[^/]*/||p' | sort | xargs",
     );
-    assert_eq!(listed.ok(), "build build/CACHEDIR.TAG db thumbs");
+    assert_eq!(listed.ok(), "build build/CACHEDIR.TAG db later thumbs");
 
     // It has the name of a run on m2, and holds an exclusive lock while it waits for its input.
     let locking = r#"export SHOAL_RESTIC_RUN=shoal-$(shoal node inspect -f '{{.ID}}' m2)-7; mkfifo input
