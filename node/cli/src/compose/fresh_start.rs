@@ -20,6 +20,7 @@ use super::{
     folders::anchors_of,
     homes::has_files,
     project::Project,
+    shares::is_share,
     takeover::Takeover,
     waiting::once_free,
 };
@@ -185,6 +186,10 @@ pub(super) async fn delete_discarded(
     is_plan: bool,
 ) -> Result<(), CliError> {
     for (anchor, path) in anchors(project) {
+        // A share may hang.
+        if is_share(&path) && (Cluster::fetch(&session.client).await?.home_of(&anchor)).is_none() {
+            continue;
+        }
         let discard = outdated::read(&path)
             .and_then(|note| serde_json::from_str::<Discard>(note.lines().last()?).ok());
         let Some(discard) = discard.filter(|one| one.volume == anchor) else {

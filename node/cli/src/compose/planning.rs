@@ -136,7 +136,7 @@ impl<'a> Planning<'a> {
             cluster,
         };
         let mut coverage = Coverage::fetch(session, project.name(), cluster, copies).await?;
-        let shares = super::shares::Shares::find(session, &folders, &drafts).await;
+        let shares = super::shares::Shares::find(session, &folders, &drafts).await?;
         folders.assign(
             &mut drafts,
             &mut plan.files,

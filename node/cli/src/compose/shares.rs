@@ -8,6 +8,7 @@ use std::{
 use futures_util::future::join_all;
 use serde_json::json;
 use shoal_api_types::jobs::{DataJob, FoundShare};
+use shoal_client::error::CliError;
 use shoal_compose::volume_name;
 use shoal_scheduler::spec::{Folder, Mount, MountType, ServiceSpec, Share};
 
@@ -101,28 +102,29 @@ fn choose(
     match having.len() {
         2.. => Ok(Some(line)),
         1 if is_mounted && answers.len() > 1 => Err((line, Doubt::Alone)),
-        // This machine has had it, and now has only its mount point.
-        count => {
-            let has_had = own.found.is_some() && !is_mounted && (count == 1 || home.is_none());
-            Ok(has_had.then_some(line))
-        }
+        // This machine has only its mount point.
+        count => Ok((!is_mounted && (count == 1 || home.is_none())).then_some(line)),
     }
 }
 
 /// This reads only the kernel's table, because the server may hang.
 #[cfg(target_os = "linux")]
-fn is_share(path: &Path) -> bool {
+pub(super) fn is_share(path: &Path) -> bool {
     shoal_host::shares::Mounted::around(path) != shoal_host::shares::Mounted::Other
 }
 
 /// No task uses the folders of such a computer.
 #[cfg(not(target_os = "linux"))]
-const fn is_share(_: &Path) -> bool {
+pub(super) const fn is_share(_: &Path) -> bool {
     false
 }
 
 impl Shares {
-    pub(super) async fn find(session: &Session, folders: &Folders<'_>, drafts: &[Draft]) -> Self {
+    pub(super) async fn find(
+        session: &Session,
+        folders: &Folders<'_>,
+        drafts: &[Draft],
+    ) -> Result<Self, CliError> {
         let (mut shares, specs) = (
             Self::default(),
             Vec::from_iter(drafts.iter().map(Draft::spec)),
@@ -131,12 +133,12 @@ impl Shares {
         let binds = mounts.filter(|one| one.kind == MountType::Bind);
         for path in BTreeSet::from_iter(binds.map(|one| Path::new(&one.source))) {
             if folders.may_be_share(path, &specs)
-                && let Some(line) = shares.look(session, folders, path).await
+                && let Some(line) = shares.look(session, folders, path).await?
             {
                 shares.of_sources.insert(path.to_owned(), line);
             }
         }
-        shares
+        Ok(shares)
     }
 
     async fn look(
@@ -144,25 +146,31 @@ impl Shares {
         session: &Session,
         folders: &Folders<'_>,
         path: &Path,
-    ) -> Option<String> {
+    ) -> Result<Option<String>, CliError> {
         let mut used = (folders.deployed.iter()).flat_map(|one| one.spec.shares_in_use());
         let used = used.find(|one| one.has(path)).map(|one| one.to_string());
         // A local folder with files is no share, and needs no question.
         if !folders.cluster.is_local || (!is_share(path) && has_files(&path.to_string_lossy())) {
-            return used;
+            return Ok(used);
         }
         let Some(answers) = ask(session, folders, path).await else {
-            return used;
+            return Ok(used);
         };
         let home = folders.home_of(path).map(|(_, node)| node);
         let line = match choose(&answers, used, home) {
-            Ok(line) => line?,
+            Ok(Some(line)) => line,
+            Ok(None) => return Ok(None),
+            // Otherwise the app would start on the empty mount point.
+            Err((line, doubt)) if answers[0].contents(&line).is_none() => {
+                let words = format!("share {line} is not mounted on this machine, and {doubt}");
+                return Err(CliError::failed(harmless(&words)));
+            }
             Err((line, doubt)) => {
                 let note = format!(
                     "warning: share {line} keeps its services on this machine, because {doubt}"
                 );
                 self.notes.insert(harmless(&note));
-                return None;
+                return Ok(None);
             }
         };
         let lacking = Vec::from_iter(answers.iter().filter(|one| one.contents(&line).is_none()));
@@ -174,7 +182,7 @@ impl Shares {
         }
         self.lacking
             .extend(lacking.iter().map(|one| (one.node.clone(), line.clone())));
-        Some(line)
+        Ok(Some(line))
     }
 
     /// Returns whether a bind mount is on a share. The service then needs that share.
@@ -273,7 +281,7 @@ mod tests {
             ("-11", false, None, Ok(true)),
             ("-11", false, Some("m1"), Ok(false)),
             ("11-", false, Some("m3"), Ok(false)),
-            ("-1-", false, None, Ok(false)),
+            ("-1-", false, None, Ok(true)),
             ("1x-", false, None, Err(Doubt::Alone)),
             ("1", false, None, Ok(false)),
             ("112", false, None, different),
