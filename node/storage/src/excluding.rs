@@ -11,7 +11,7 @@ use shoal_scheduler::{
     view::ClusterView,
     volume::name_on_engine,
 };
-use shoal_standby::{Exclusions, Pattern, name_matches};
+use shoal_standby::{Exclusions, Pass, Pattern, Sender, Volume, name_matches};
 
 use crate::locked;
 
@@ -113,6 +113,22 @@ fn patterns(exclusion: &Exclusion<'_>, target: &str, folder: &Path) -> Vec<Patte
             .collect(),
         _ => Vec::new(),
     }
+}
+
+/// Whether these volumes are known to have a file that is not left out, or to lack none.
+pub(crate) async fn leave_files(all: &ByVolume, volumes: &[(String, PathBuf)]) -> bool {
+    let volume = |(name, path): &(String, PathBuf)| {
+        let whole = Volume::new(name.clone(), path.clone(), Default::default());
+        whole.without(all.get(name).cloned().unwrap_or_default())
+    };
+    let mut sender = Sender {
+        volumes: volumes.iter().map(volume).collect(),
+        links: Vec::new(),
+        aliases: Default::default(),
+        clock: shoal_host::wall_time::now,
+    };
+    let looking = tokio::task::spawn_blocking(move || sender.pass(&Pass::Ahead, &|_| true));
+    matches!(looking.await, Ok(Ok(_)))
 }
 
 /// The options with which restic leaves out the same files. `top`: the folder in which it sees the volumes with these names.

@@ -173,6 +173,18 @@ const fn is_remote(_: &Path) -> bool {
     false
 }
 
+/// This reads only the kernel's table, because the server may hang.
+#[cfg(target_os = "linux")]
+pub(super) fn is_share(path: &Path) -> bool {
+    shoal_host::shares::Mounted::around(path) != shoal_host::shares::Mounted::Other
+}
+
+/// No task uses the folders of such a computer.
+#[cfg(not(target_os = "linux"))]
+pub(super) const fn is_share(_: &Path) -> bool {
+    false
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,10 +17,10 @@ use shoal_scheduler::{spec::Folder, volume};
 use super::{
     anonymous,
     cluster::{Cluster, Deployed},
+    coverage::is_share,
     folders::anchors_of,
     homes::has_files,
     project::Project,
-    shares::is_share,
     takeover::Takeover,
     waiting::once_free,
 };

@@ -13,6 +13,7 @@ use shoal_compose::volume_name;
 use shoal_scheduler::spec::{Folder, Mount, MountType, ServiceSpec, Share};
 
 use super::{
+    coverage::is_share,
     draft::{Draft, MOUNTS},
     folders::{Folders, anchors_of},
     homes::has_files,
@@ -105,18 +106,6 @@ fn choose(
         // This machine has only its mount point.
         count => Ok((!is_mounted && (count == 1 || home.is_none())).then_some(line)),
     }
-}
-
-/// This reads only the kernel's table, because the server may hang.
-#[cfg(target_os = "linux")]
-pub(super) fn is_share(path: &Path) -> bool {
-    shoal_host::shares::Mounted::around(path) != shoal_host::shares::Mounted::Other
-}
-
-/// No task uses the folders of such a computer.
-#[cfg(not(target_os = "linux"))]
-pub(super) const fn is_share(_: &Path) -> bool {
-    false
 }
 
 impl Shares {

@@ -31,7 +31,6 @@ use crate::{
     excluding, files,
     files::{Fingerprint, SPARE_BYTES},
     reservation::Reservation,
-    standbys::session::Session,
 };
 
 /// A repository that gets a snapshot.
@@ -286,7 +285,7 @@ impl ReservedVolumes<'_> {
     async fn options_for_exclusions(&self) -> Vec<String> {
         let (shared, names) = (self.shared, self.volumes.iter().map(|(name, _)| name));
         let all = shared.excluding.of(&shared.view.borrow(), names.clone());
-        if all.is_empty() || Session::survey(shared, self.volumes.clone()).await.is_err() {
+        if all.is_empty() || !excluding::leave_files(&all, &self.volumes).await {
             return Vec::new();
         }
         excluding::restic_options(&all, &restic::volumes_folder(&shared.data_dir), names)

@@ -156,8 +156,12 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
         "dogmailcatdog",
     );
     let replaced = "$(shoal snapshot ls home_db | awk '/replaced/ {print $1}')";
-    app.sh(&format!("shoal snapshot get {replaced} db:/data/thumbs/1"));
-    assert_eq!(app.sh("ls -d data* data/thumbs/*"), "data\ndata/thumbs/2");
+    // If the move has come before that snapshot, the old folder is kept instead.
+    app.sh(&format!(
+        "shoal snapshot get {replaced} db:/data/thumbs/1 || ls data.replaced-1/thumbs/1 >&2 ||
+        {{ shoal snapshot ls home_db; find .; false; }}"
+    ));
+    assert_eq!(app.sh("ls data/thumbs"), "2");
 }
 
 #[test]
