@@ -75,6 +75,8 @@ pub(super) struct Acknowledged {
     /// Writes that only a removed machine held, each with that machine.
     left: Vec<(usize, Promise)>,
     removed: BTreeSet<NodeId>,
+    /// The nodes that have heard of their own demotion. All disks with that write may be lost or set back later.
+    demoted: BTreeSet<NodeId>,
     forgotten: Forgotten,
 }
 
@@ -189,6 +191,9 @@ impl Checker for Acknowledged {
 
     fn after_event(&mut self, world: &World, machine: usize) -> Result<(), String> {
         self.forgotten.look(world, machine);
+        let peer = world.machines[machine].peer.as_ref();
+        let demoted = peer.filter(|peer| peer.registry().trust().is_demoted(&peer.me()));
+        self.demoted.extend(demoted.map(|peer| peer.me()));
         Ok(())
     }
 
@@ -199,7 +204,8 @@ impl Checker for Acknowledged {
                 .covers(&promise.key, promise.actor, promise.dot);
             let is_safe = promise.is_known(world) || promise.is_left_behind(world, *machine);
             let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
-            let is_void = peers.any(|peer| promise.may_be_void(world, peer.registry()));
+            let is_void = self.demoted.contains(&promise.actor.node)
+                || peers.any(|peer| promise.may_be_void(world, peer.registry()));
             if !is_safe && !is_forgotten && !world.audit.exempts(Exemption::VoidWrite, is_void) {
                 return Err(format!(
                     "{} was acknowledged at {:.3} s by n{}, which was removed; no node has it, and the removed machine \
