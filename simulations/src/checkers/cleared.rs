@@ -2,15 +2,21 @@
 //!
 //! Why: the container of an ended task keeps its name and its volumes in use. So the next deployment fails, also with Compose.
 
-use super::Checker;
-use crate::World;
+use super::{Checker, Happening, forgetful::Forgetful};
+use crate::{World, audit::Exemption};
 
-#[derive(Debug)]
-pub(super) struct Cleared;
+#[derive(Debug, Default)]
+pub(super) struct Cleared {
+    forgetful: Forgetful,
+}
 
 impl Checker for Cleared {
     fn name(&self) -> &'static str {
         "tasks of removed services are gone"
+    }
+
+    fn heard(&mut self, _: &World, happening: &Happening) {
+        self.forgetful.heard(happening);
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
@@ -22,7 +28,14 @@ impl Checker for Cleared {
                 continue;
             }
             let mut tasks = machine.tasks.values().map(|task| &task.report);
-            if let Some(task) = tasks.find(|task| peer.template_of(task.service).is_none()) {
+            let is_removed = |service| {
+                peer.template_of(service).is_none()
+                    && !(world.audit).exempts(
+                        Exemption::ServiceLost,
+                        self.forgetful.has_lost(world, service),
+                    )
+            };
+            if let Some(task) = tasks.find(|task| is_removed(task.service)) {
                 let (number, service) = (index + 1, &task.service_name);
                 return Err(format!("n{number} keeps task {} of {service}", task.id));
             }

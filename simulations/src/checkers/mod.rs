@@ -18,6 +18,7 @@ mod data;
 mod demand;
 mod demoted;
 mod dots;
+mod forgetful;
 mod forgotten;
 mod fsynced;
 mod healthy;
@@ -158,7 +159,7 @@ pub fn all() -> Vec<Box<dyn Checker + Send>> {
         Box::new(data::Data::default()),
         Box::new(copied::Copied),
         Box::new(mirrored::Mirrored::default()),
-        Box::new(cleared::Cleared),
+        Box::new(cleared::Cleared::default()),
         Box::new(conditions::Conditions),
     ]
 }

@@ -9,7 +9,7 @@ use shoal_scheduler::{
     payload::VolumeMove,
     peer::Peer,
     placement::Input,
-    registry::{Key, kind},
+    registry::kind,
     spec::Availability,
     task::{ServiceId, Slot},
 };
@@ -17,13 +17,13 @@ use shoal_scheduler::{
 use super::{
     Checker, Happening,
     demand::{has_diverged_data, has_unrelated_data, is_shunned, lacks_founder, lacks_replica},
+    forgetful::Forgetful,
 };
 use crate::{Machine, World, audit::Exemption};
 
 #[derive(Debug, Default)]
 pub(super) struct Once {
-    /// Machines that have lost entries.
-    forgetful: BTreeSet<usize>,
+    forgetful: Forgetful,
 }
 
 impl Checker for Once {
@@ -36,9 +36,7 @@ impl Checker for Once {
     }
 
     fn heard(&mut self, _: &World, happening: &Happening) {
-        if let Happening::DiskLost { machine } | Happening::DiskSetBack { machine } = happening {
-            self.forgetful.insert(*machine);
-        }
+        self.forgetful.heard(happening);
     }
 
     fn at_rest(&self, world: &World) -> Result<(), String> {
@@ -53,23 +51,6 @@ impl Checker for Once {
 }
 
 impl Once {
-    /// Whether the only node runs a service of which it has lost all entries.
-    fn is_lost(&self, world: &World, peer: &Peer, service: ServiceId) -> bool {
-        let [only] = world.running()[..] else {
-            return false;
-        };
-        let mut tasks = world.machines[only]
-            .tasks
-            .values()
-            .filter(|task| task.report.service == service);
-        self.forgetful.contains(&only)
-            && tasks.any(|task| {
-                peer.registry()
-                    .entry(&Key::of(kind::SERVICE, &task.spec.name))
-                    .is_none()
-            })
-    }
-
     /// Compares the tasks with the plan of this machine.
     fn compare(&self, world: &World, own: &Machine) -> Result<(), String> {
         let Some(peer) = &own.peer else { return Ok(()) };
@@ -172,7 +153,7 @@ impl Once {
                 || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
                 || audit.exempts(
                     Exemption::ServiceLost,
-                    runs == 1 && self.is_lost(world, peer, slot.0),
+                    runs == 1 && self.forgetful.has_lost(world, slot.0),
                 )
         };
         let wrong = copies.iter().find_map(|(slot, runs)| {
@@ -184,9 +165,14 @@ impl Once {
             Some((slot, runs, should)) => Err(format!(
                 "slot {} of {} runs {runs} times, not {should} ({}): {}",
                 slot.1,
-                slot.0,
-                plan.pending_reason(slot.0, slot.1)
-                    .unwrap_or("it is not pending"),
+                (input.services.get(&slot.0))
+                    .map_or_else(|| slot.0.to_string(), |one| one.name.clone()),
+                match plan.owner(slot.0, slot.1) {
+                    Some(owner) => format!("{} gives it to {owner}", peer.me()),
+                    None => (plan.pending_reason(slot.0, slot.1))
+                        .unwrap_or("it is not pending")
+                        .to_owned(),
+                },
                 whereabouts(world, slot)
             )),
         }
