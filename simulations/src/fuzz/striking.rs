@@ -61,6 +61,12 @@ impl Fault {
         if self.ends_membership() && is_needed(world, index) {
             return None;
         }
+        let stays = |one: usize| {
+            one != index && world.machines[one].is_member && !world.machines[one].is_condemned
+        };
+        if self == Self::Wipe && !(0..world.machines.len()).any(stays) {
+            return None;
+        }
         // If a node is removed before the others know which machines it has admitted, these machines have to join
         // again.
         if self == Self::Removal && !world.admissions_are_known() {
