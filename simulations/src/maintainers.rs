@@ -43,6 +43,8 @@ pub struct Driver {
     pub downtime: Duration,
     maintainer: Maintainer,
     boots: u32,
+    /// Whether it has begun a step of a round, or a power cut has done the reboot for which it was next.
+    has_had_turn: bool,
     /// The last step that it has begun.
     step: Option<Step>,
     /// Whether its agent is away for that step.
@@ -141,6 +143,9 @@ impl Maintainers {
         let (view, data) = (peer.view(), peer.data_overview());
         let report = data.maintenance.reports.get(&view.this_node);
         let machine = driver.machine(now, report.and_then(|one| one.step.as_ref()));
+        let step = report.and_then(|one| one.step.as_ref());
+        driver.has_had_turn |=
+            machine.progress == Progress::Done && step.is_some_and(|step| step.round > 0);
         for action in driver.maintainer.poll(&view, &data, &machine) {
             match action {
                 Action::Record(finding) => {
@@ -207,7 +212,7 @@ impl Maintainers {
             ),
             (
                 "the first zone goes ahead",
-                ahead.any(|one| self.drivers[*one].steps == 0 || self.drivers[*one].is_broken),
+                ahead.any(|one| !self.drivers[*one].has_had_turn || self.drivers[*one].is_broken),
             ),
             (
                 "the first failure stops a zone",
@@ -227,6 +232,7 @@ impl Maintainers {
         tracing::info!(machine = index + 1, ?step, "a turn begins");
         let (is_reboot, driver) = (step.package.is_none(), &mut self.drivers[index]);
         driver.steps += u32::from(step.round > 0);
+        driver.has_had_turn |= step.round > 0;
         (driver.step, driver.is_in_step) = (Some(step), true);
         let downtime = driver.downtime;
         if is_reboot {
