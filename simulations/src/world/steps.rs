@@ -60,7 +60,10 @@ impl World {
     pub(crate) fn arrivals_end_at(&self, machine: usize) -> Duration {
         let arrives =
             |event: &Event| event.machine == machine && matches!(event.kind, EventKind::Arrive(_));
-        self.events.last_at(arrives).unwrap_or(self.now)
+        // A slow machine has yet to read some of what has arrived.
+        let own = &self.machines[machine];
+        let read_at = own.free_at() + own.work * own.waiting.len() as u32;
+        read_at.max(self.events.last_at(arrives).unwrap_or(self.now))
     }
 
     fn step(&mut self) -> Option<usize> {

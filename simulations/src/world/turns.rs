@@ -15,7 +15,7 @@ use crate::{
 const WAITING_MAX: usize = 2_000;
 
 impl Machine {
-    fn free_at(&self) -> Duration {
+    pub(super) fn free_at(&self) -> Duration {
         self.frozen_until.max(self.busy_until)
     }
 
