@@ -371,14 +371,18 @@ impl Data {
         key: &VolumeKey,
     ) -> bool {
         let [own, other] = [machine, last.machine].map(|one| &world.machines[one]);
-        // Only a task without a lease, on a machine that can't be asked, may go unnoticed.
-        let is_unseen = !task.spec.needs_lease()
-            && (!other.has_agent()
-                || own.is_behind_nat
-                || other.is_behind_nat
-                || world.links.is_cut(last.machine, machine)
-                || world.links.is_cut(machine, last.machine)
-                || !own.peer.iter().any(|peer| peer.sees_alive(&other.id())));
+        // Only a task without a lease, whose machine can't ask the other one, may go unnoticed. It may have started first.
+        let is_blind = |(one, task): (&Machine, &SimTask), other: &Machine| {
+            !task.spec.needs_lease()
+                && (!other.has_agent()
+                    || one.is_behind_nat
+                    || other.is_behind_nat
+                    || world.links.is_cut(last.machine, machine)
+                    || world.links.is_cut(machine, last.machine)
+                    || !one.peer.iter().any(|peer| peer.sees_alive(&other.id())))
+        };
+        let is_unseen = is_blind((own, task), other)
+            || writers(other).any(|(name, first)| *name == key.0 && is_blind((other, first), own));
         if is_second && is_unseen {
             self.unseen_at.insert(key.clone(), world.now());
         }
@@ -437,6 +441,13 @@ impl Data {
         }
         let is_second = last.machine != machine && writers(other).any(|(name, _)| name == volume);
         if !is_second && writes.starts_with(&last.writes) {
+            // It has forgotten a move. The other machine may be about to start on the same files.
+            let has_forgotten = (self.forgot_at.get(&machine)).is_some_and(|at| *at >= last.since);
+            if let Some(new) =
+                (self.latest.get_mut(&key)).filter(|_| has_forgotten && last.giver == Some(machine))
+            {
+                new.since = last.since;
+            }
             return Ok(());
         }
         // A user has asked for this data. What it replaces must be kept all the same.

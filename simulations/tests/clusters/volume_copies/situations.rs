@@ -104,3 +104,36 @@ fn a_former_home_reports_its_newer_data_although_the_new_home_is_a_worker() {
     let mut snapshots = world.machines[0].snapshots.values();
     assert!(snapshots.any(|snapshot| snapshot["data"].writes == newer));
 }
+
+/// Its disk says that it is the only member, so it can't know that it must wait.
+#[test]
+fn data_that_has_moved_outranks_that_of_an_old_disk_from_before_the_cluster_grew() {
+    for wait in ["20s", "never"] {
+        boot_old_disk_after_move(spec(DB, &[("restore_after", wait)]).to_string());
+    }
+}
+
+fn boot_old_disk_after_move(spec_json: String) {
+    let mut world = World::new(2, Profile::Lan, 1);
+    world.found_with(1);
+    world.order(0, Order::CreateService { spec_json });
+    pass(&mut world, SECOND * 60);
+    world.back_up();
+    assert_eq!(world.join(1, 0), None);
+    pass(&mut world, SECOND * 60);
+    let order = crate::volume_moves::move_to(&mut world, 0, Some(1));
+    ordered(&mut world, 0, order);
+    assert!(until(&mut world, SECOND * 60, |world| places(world) == [1]));
+    write(&mut world, 1, "data");
+    let all = writes(&world, 1);
+    world.links.partition(&[0], &[1]);
+    assert!(world.set_back(0, 0));
+    world.boot(0);
+    world.run_for(SECOND * 60);
+    assert!(places(&world).contains(&0));
+    world.links.mend();
+    world.run_for(SECOND * 120);
+    let home = copies(&mut world, 0).home;
+    assert_eq!(home, Some(world.machines[1].id()));
+    assert!(!places(&world).contains(&0) && writes(&world, 1).starts_with(&all));
+}
