@@ -1,10 +1,11 @@
 //! Looks after this machine's folders whose data is elsewhere, so that none of them passes old files off as current.
 //!
 //! Such a folder gets a read-only cover (`node/runtime/src/docker/cover.rs`) that shows the live data (`showing.rs`). While that is
-//! impossible, a note stands beside it. The peer hears how the data has left (`departures.rs`), and decides about its return.
+//! impossible, a note stands beside it (`notes.rs`). The peer hears how the data has left (`departures.rs`), and decides about its return.
 
 pub(crate) mod departures;
 mod drained;
+mod notes;
 pub(crate) mod showing;
 
 use std::{
@@ -21,7 +22,7 @@ use shoal_runtime::docker::{CopyMark, LocalVolume, cover};
 use shoal_scheduler::{spec::Folder, view::ClusterView, volume::name_on_engine};
 use tokio::time::{sleep, timeout};
 
-use self::showing::Showing;
+use self::{notes::Notes, showing::Showing};
 use crate::{Shared, Storage, files};
 
 const PACE: Duration = Duration::from_secs(2);
@@ -83,10 +84,7 @@ fn own_folders(shared: &Shared, view: &ClusterView) -> BTreeMap<String, OwnFolde
 struct Tending {
     /// By the folders' real paths.
     shown: BTreeMap<PathBuf, Showing>,
-    /// The paths beside which a note was written or removed, by the names of their anchors.
-    noted: BTreeMap<String, (PathBuf, Option<String>)>,
-    /// The last change of notes. It may hang with a folder's live data, and must not end after a later one.
-    noting: Option<tokio::task::JoinHandle<()>>,
+    notes: Notes,
     /// The folders whose trouble the log has told.
     troubled: BTreeSet<PathBuf>,
 }
@@ -117,7 +115,7 @@ impl Tending {
         for (name, folder) in own {
             let volume = shared.expected_volume(&name);
             let real = volume.as_ref().and_then(LocalVolume::folder);
-            let earlier = self.noted.get(&name).map(|(path, _)| path.clone());
+            let earlier = self.notes.path_of(&name);
             let Some(path) = folder.path.clone().or(earlier).or(real.clone()) else {
                 continue;
             };
@@ -138,7 +136,7 @@ impl Tending {
                     is_outdated = !showing.follow(shared, (&name, folder.home), (&real, &path));
                 }
             }
-            let note = is_outdated.then(|| note(&path, &shared.name_of(folder.home)));
+            let note = is_outdated.then(|| notes::text(&path, &shared.name_of(folder.home)));
             notes.insert(name, (path, note));
         }
         self.shown.retain(|real, _| covered.contains(real));
@@ -150,24 +148,7 @@ impl Tending {
             let done = files::blocking(move || cover::remove(&removing)).await;
             self.checked(&real, done.map(|()| false));
         }
-        if self.noting.as_ref().is_some_and(|last| !last.is_finished()) {
-            return;
-        }
-        let gone = (self.noted.iter()).filter(|(name, _)| !notes.contains_key(*name));
-        let gone = gone.map(|(_, (path, _))| (path.clone(), None));
-        let changed = notes
-            .iter()
-            .filter(|(name, note)| self.noted.get(*name) != Some(note));
-        let changes = Vec::from_iter(gone.chain(changed.map(|(_, note)| note.clone())));
-        if !changes.is_empty() {
-            let writing = move || {
-                changes
-                    .iter()
-                    .for_each(|(path, note)| set_note(path, note.as_deref()))
-            };
-            self.noting = Some(tokio::task::spawn_blocking(writing));
-        }
-        self.noted = notes;
+        self.notes.keep(notes);
     }
 
     fn checked(&mut self, folder: &Path, done: io::Result<bool>) -> bool {
@@ -203,27 +184,6 @@ async fn settle(shared: &Shared, volume: LocalVolume, real: &Path) -> io::Result
     match !is_restoring && files::blocking(move || Ok(asked.has_arrived(&real))).await? {
         true => shared.engine.settle_folder(volume).await,
         false => Ok(()),
-    }
-}
-
-fn note(folder: &Path, home: &str) -> String {
-    format!(
-        "The app does not use {} now: its data is on {home}, and can't be shown here at the moment.\n\
-         The folder has old files. shoal volume ls says more.\n\nShoal removes this note when the folder shows the data again.\n",
-        folder.display()
-    )
-}
-
-/// This blocks.
-fn set_note(folder: &Path, note: Option<&str>) {
-    // Without its disk, the note would be left in the bare mount point.
-    let note = note.filter(|_| {
-        folder.parent().is_some_and(Path::exists) && !matches!(folder.try_exists(), Ok(false))
-    });
-    if !outdated::is_discarded(folder)
-        && let Err(error) = outdated::set(folder, note)
-    {
-        tracing::warn!(folder = %folder.display(), %error, "can't mark whether a folder is outdated");
     }
 }
 

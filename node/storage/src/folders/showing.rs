@@ -101,7 +101,7 @@ impl Drop for Mounted {
         drop(self.sshfs.take());
         if cover::is_live(&self.real) {
             cover::end_live(&self.real);
-            super::set_note(&self.path, Some(&self.note));
+            super::notes::set(&self.path, Some(&self.note));
         }
     }
 }
@@ -150,7 +150,7 @@ async fn show(
     command.arg("-f").arg(format!("-o{options},{names}"));
     command.arg(":/data").arg(&real);
     let (mut socket, sshfs) = start(shared, command)?;
-    let (began, note) = (Instant::now(), super::note(&path, &call.node));
+    let (began, note) = (Instant::now(), super::notes::text(&path, &call.node));
     let mounted = Mounted {
         sshfs: Some(sshfs),
         real,
