@@ -1,15 +1,10 @@
-//! Walks through the files of a volume: how much space they take, and which of them may have changed.
-//!
-//! rsync skips a file if its size and its time of modification are those of the copy. That can miss a change: a program
-//! may set the time, write twice within one tick of the clock, or write through a memory map. But the kernel's own time
-//! of the last change (ctime) can't be set. So each file that has changed since the last copy began is compared in full.
+//! Walks through the files of a volume: how much space they take, and whether any has changed.
 
 use std::{
-    collections::HashSet,
     fs::{self, Metadata},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io,
-    os::unix::{ffi::OsStrExt, fs::MetadataExt},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -28,9 +23,7 @@ use shoal_runtime::docker::SINGLE_FILE;
 /// This much space must stay free after a copy, in bytes. The agent and the engine need it.
 pub(super) const SPARE_BYTES: u64 = 64 << 20;
 /// Times of files may be this much earlier than the clock, because file systems round them.
-const ROUNDING: Duration = Duration::from_secs(2);
-/// The maximum size of the list of changed files, in bytes.
-const CHANGED_BYTES_MAX: usize = 8 << 20;
+pub(super) const ROUNDING: Duration = Duration::from_secs(2);
 
 /// Does slow work with files on a thread that may wait.
 pub(super) async fn blocking<T: Send + 'static>(
@@ -88,7 +81,7 @@ pub(super) fn below(root: &Path, entry: &Path) -> PathBuf {
 }
 
 /// When a file was last changed, in seconds since 1970.
-fn changed_at(metadata: &Metadata) -> u64 {
+pub(super) fn changed_at(metadata: &Metadata) -> u64 {
     metadata.ctime().try_into().unwrap_or(0)
 }
 
@@ -243,113 +236,9 @@ pub(super) fn renew_changed(folder: &Path, since: Duration) -> io::Result<()> {
     })
 }
 
-/// The state of a folder just before a copy.
-#[derive(Debug)]
-pub(super) struct Checkpoint {
-    /// The time since 1970.
-    wall: Duration,
-    at: Instant,
-    /// A hash of the path and the inode of each folder. It detects a folder that was renamed to replace another one.
-    /// The times of the files don't show that, because a rename leaves them unchanged.
-    folders: HashSet<u64>,
-    /// The device and the inode of the folder itself. A restore replaces it.
-    top: (u64, u64),
-}
-
-impl Checkpoint {
-    /// Takes a checkpoint of a folder. Also lists the files that may have changed since an earlier checkpoint, each with
-    /// a zero byte after it. `None`: any file may have changed.
-    pub(super) fn take(
-        folder: &Path,
-        earlier: Option<&Self>,
-        has_writers: bool,
-    ) -> io::Result<(Self, Option<Vec<u8>>)> {
-        let (wall, at, mut folders) = (wall_time::now(), Instant::now(), HashSet::new());
-
-        if has_writers {
-            flush::dirty_pages(folder, flush::settled_until())?;
-        }
-        let is_steady =
-            |earlier: &&Self| (earlier.wall + (at - earlier.at)).abs_diff(wall) < ROUNDING / 2;
-        let root = fs::metadata(folder)?;
-        let top = (root.dev(), root.ino());
-        let earlier = earlier
-            .filter(is_steady)
-            .filter(|earlier| earlier.top == top);
-        let since = earlier.map_or(0, |earlier| earlier.wall.saturating_sub(ROUNDING).as_secs());
-        let mut changed = earlier.map(|_| Vec::new());
-
-        walk(folder, |path, metadata, is_in_new_folder| {
-            let is_recent = changed_at(metadata) >= since;
-
-            if metadata.is_dir() {
-                // A new entry changes a folder's ctime and mtime. Renaming the folder changes only its ctime.
-                let was_renamed = (metadata.ctime(), metadata.ctime_nsec())
-                    != (metadata.mtime(), metadata.mtime_nsec());
-                let hash =
-                    BuildHasherDefault::<DefaultHasher>::default().hash_one((path, metadata.ino()));
-                folders.insert(hash);
-                let is_known = earlier.is_some_and(|earlier| earlier.folders.contains(&hash));
-                return Ok(is_in_new_folder || !is_known || (is_recent && was_renamed));
-            }
-
-            if let Some(list) = changed
-                .as_mut()
-                .filter(|_| metadata.is_file() && (is_recent || is_in_new_folder))
-            {
-                // rsync takes a line that begins with `#` or `;` for a comment.
-                list.extend([b"./", path.as_os_str().as_bytes(), b"\0"].concat());
-            }
-            changed.take_if(|list| list.len() > CHANGED_BYTES_MAX);
-            Ok(false)
-        })?;
-        Ok((
-            Self {
-                wall,
-                at,
-                folders,
-                top,
-            },
-            changed,
-        ))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// The files that are listed as changed after `change` has run and the clock was set back by `set_back`.
-    fn changed_after(folder: &Path, set_back: Duration, change: impl FnOnce()) -> Option<Vec<u8>> {
-        let (mut earlier, all) = Checkpoint::take(folder, None, false).unwrap();
-        assert_eq!(all, None);
-        earlier.wall += set_back;
-        change();
-        Checkpoint::take(folder, Some(&earlier), false).unwrap().1
-    }
-
-    #[test]
-    fn a_file_has_changed_even_if_its_size_and_time_are_as_before() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("#rows");
-        fs::write(&path, "old").unwrap();
-        let modified = fs::metadata(&path).unwrap().modified().unwrap();
-        let changed = changed_after(folder.path(), Duration::ZERO, || {
-            fs::write(&path, "new").unwrap();
-            fs::File::open(&path)
-                .unwrap()
-                .set_modified(modified)
-                .unwrap();
-        });
-        assert_eq!(changed.unwrap(), b"./#rows\0");
-    }
-
-    #[test]
-    fn after_the_clock_was_set_back_any_file_may_have_changed() {
-        let folder = tempfile::tempdir().unwrap();
-        let hour = Duration::from_secs(3_600);
-        assert_eq!(changed_after(folder.path(), hour, || ()), None);
-    }
 
     #[tokio::test]
     async fn holes_and_further_names_of_a_file_take_no_space() {

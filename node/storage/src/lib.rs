@@ -15,6 +15,7 @@ mod budget;
 pub mod calls;
 mod care;
 mod carrier;
+mod checkpoint;
 mod copies;
 mod disks;
 mod doing_jobs;

@@ -213,8 +213,7 @@ impl Receiver<'_> {
         let started = async {
             let partial = self.shared.existing(&self.partial_name(volume)).await?;
             // So little is left to flush while the app is stopped.
-            self.flush(&partial).await?;
-            let usage = self.usage(&partial).await?;
+            let ((), usage) = tokio::try_join!(self.flush(&partial), self.usage(&partial))?;
             Ok((
                 Server::start(&partial.data, &self.shared.own_name())?,
                 usage,

@@ -23,7 +23,7 @@ use tokio::{
     process::{Child, Command},
 };
 
-use super::{carrier::Socket, wire::Call};
+use super::{carrier::Socket, checkpoint::Changes, wire::Call};
 
 /// Options with which the copy gets everything that the volume has.
 pub(super) const EXACT: [&str; 9] = [
@@ -75,6 +75,53 @@ pub(super) enum Compare<'a> {
     Contents,
     /// It compares these files in full, and no others. Each path ends with a zero byte.
     Listed(&'a [u8]),
+    /// By sizes and times, but only in these folders, and not below them.
+    InFolders(&'a [u8]),
+}
+
+impl<'a> Compare<'a> {
+    /// The runs that carry these changes over.
+    pub(super) fn of(changes: Option<&'a Changes>) -> Vec<Self> {
+        let Some(Changes { files, folders }) = changes else {
+            return vec![Self::Contents];
+        };
+        let rest = folders
+            .as_deref()
+            .map_or(Self::SizeAndTime, Self::InFolders);
+        let mut runs = vec![Self::Listed(files), rest];
+        runs.retain(|run| !matches!(run, Self::Listed([]) | Self::InFolders([])));
+        runs
+    }
+
+    pub(super) const fn options(self, copy_has_hard_links: bool) -> &'static [&'static str] {
+        match self {
+            Self::SizeAndTime => &["--delete"],
+            // Two names of one file may have become two files with the same contents.
+            Self::Contents if copy_has_hard_links => &["--delete", "--ignore-times"],
+            Self::Contents => &["--delete", "--checksum"],
+            Self::Listed(_) => &[
+                "--ignore-times",
+                "--force",
+                "--ignore-missing-args",
+                "--from0",
+                "--files-from=-",
+            ],
+            Self::InFolders(_) => &[
+                "--delete",
+                "--ignore-missing-args",
+                "--from0",
+                "--files-from=-",
+            ],
+        }
+    }
+
+    /// What rsync reads from its standard input.
+    pub(super) const fn list(self) -> &'a [u8] {
+        match self {
+            Self::Listed(paths) | Self::InFolders(paths) => paths,
+            Self::SizeAndTime | Self::Contents => &[],
+        }
+    }
 }
 
 /// Why a run has failed.
@@ -165,19 +212,9 @@ impl Run<'_> {
             .args(TRANSFER)
             .arg("--rsh")
             .arg(socket.command());
-        command.args(match self.compare {
-            _ if self.folder.is_file() => &["--ignore-times"][..],
-            Compare::SizeAndTime => &["--delete"],
-            // Two names of one file may have become two files with the same contents.
-            Compare::Contents if copy_has_hard_links => &["--delete", "--ignore-times"],
-            Compare::Contents => &["--delete", "--checksum"],
-            Compare::Listed(_) => &[
-                "--ignore-times",
-                "--force",
-                "--ignore-missing-args",
-                "--from0",
-                "--files-from=-",
-            ],
+        command.args(match self.folder.is_file() {
+            true => &["--ignore-times"],
+            false => self.compare.options(copy_has_hard_links),
         });
         // `--inplace` writes only the changed blocks of a large file. But it is unsafe if the copy has hard links: they
         // may be separate files on the sender by now, and would overwrite each other in the copy.
@@ -208,9 +245,9 @@ impl Run<'_> {
         let mut rsync = Process::start(&mut self.command(&socket, copy_has_hard_links), node)?;
         let (list, errors) = (rsync.0.stdin.take(), rsync.0.stderr.take());
         let listing = async {
-            if let (Some(mut list), Compare::Listed(paths)) = (list, self.compare) {
+            if let Some(mut list) = list {
                 // If rsync ends early, its status says so.
-                let _ = list.write_all(paths).await;
+                let _ = list.write_all(self.compare.list()).await;
             }
         };
         let counting = count(rsync.0.stdout.take(), self.sent);

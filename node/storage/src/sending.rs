@@ -21,8 +21,8 @@ use shoal_scheduler::{
 
 use super::{
     Shared,
-    files::{self, Checkpoint},
-    locked,
+    checkpoint::Checkpoint,
+    files, locked,
     rsync::{Compare, Run, RunFailure},
     standbys::rounds::{self, Moved},
     wire::{self, Call, Offered, Request},
@@ -280,16 +280,11 @@ impl<'a> Sender<'a> {
             let taken =
                 files::blocking(move || Checkpoint::take(&folder, earlier.as_deref(), has_writers))
                     .await;
-            let (checkpoint, changed) =
+            let (checkpoint, changes) =
                 taken.map_err(|error| self.shared.file_failure(&volume.name, &error))?;
-            if let Some(changed) = changed.as_ref().filter(|changed| !changed.is_empty()) {
-                self.run(volume, Compare::Listed(changed)).await?;
+            for compare in Compare::of(changes.as_ref()) {
+                self.run(volume, compare).await?;
             }
-            self.run(
-                volume,
-                changed.map_or(Compare::Contents, |_| Compare::SizeAndTime),
-            )
-            .await?;
             checkpoints.push(Arc::new(checkpoint));
         }
         Ok(checkpoints)
