@@ -400,9 +400,10 @@ impl Storage {
 
     /// Marks volumes as outdated copies.
     pub fn mark_outdated(&self, volumes: Vec<MovedVolume>) {
-        let engine = self.0.engine.clone();
+        let (shared, engine) = (self.0.clone(), self.0.engine.clone());
         self.0.threads.spawn(async move {
             for volume in volumes {
+                standbys::note_departure(&shared, &volume.name).await;
                 let mark = CopyMark {
                     service: volume.service,
                     first_used_at: volume.first_used_at,

@@ -220,6 +220,18 @@ impl Shared {
     }
 }
 
+/// Notes that a volume's data leaves this machine. A standby from before its arrival is older than the files that stay here.
+pub(crate) async fn note_departure(shared: &Shared, volume: &String) {
+    for held in shared.all_standbys().await {
+        let round = held.standby.newest_round();
+        if round.is_some_and(|round| round.volumes.contains(volume))
+            && let Err(error) = held.note_unknown_descent()
+        {
+            tracing::warn!(standby = %held.name, %error, "can't note that a standby is outdated");
+        }
+    }
+}
+
 fn names_in(folder: &Path) -> Vec<String> {
     let of_key = |key: String| {
         repository::entries(&folder.join(&key))

@@ -53,6 +53,28 @@ impl Descent {
     }
 }
 
+/// The file in a standby whose round may be older than the files that a move has left on this machine.
+const UNKNOWN_DESCENT: &str = "unknown-descent";
+
+impl Held {
+    /// Whether a later home has sent its round, after the data had left this machine.
+    fn follows_own_files(&self) -> bool {
+        !self.standby.folder().join(UNKNOWN_DESCENT).exists()
+    }
+
+    /// This blocks.
+    pub(crate) fn note_unknown_descent(&self) -> io::Result<()> {
+        let folder = self.standby.folder();
+        File::create(folder.join(UNKNOWN_DESCENT))?;
+        File::open(folder)?.sync_all()
+    }
+
+    pub(super) fn note_round_of_home(&self) {
+        // If it stays, a failover saves the old files although it need not.
+        let _ = fs::remove_file(self.standby.folder().join(UNKNOWN_DESCENT));
+    }
+}
+
 /// Gets a keeper's copy into this machine's standby. Returns false if that copy is a snapshot.
 pub(crate) async fn bring(
     shared: &Shared,
@@ -228,7 +250,7 @@ impl<'a> Promotion<'a> {
         };
         CopyMark::of(&found.data).is_some_and(|mark| {
             mark.sent_by.is_none() && mark.first_used_at == saved.volume.first_used_at
-        }) && !CopyMark::is_newer_than(&found.data, self.round.taken_at)
+        }) && self.held.follows_own_files()
             && replacing::holding(&found)
                 .await
                 .is_ok_and(|holding| holding != Holding::Own)

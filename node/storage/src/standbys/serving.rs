@@ -34,6 +34,8 @@ struct Serving {
     shared: Arc<Shared>,
     held: Arc<Held>,
     from: NodeId,
+    /// Whether another keeper sends its round, for a failover.
+    is_passed_on: bool,
 }
 
 impl Keeper for Serving {
@@ -65,10 +67,13 @@ pub(crate) async fn serve(
 ) {
     let (stop, priority) = (shared.stop.child_token(), Priority::of(offer.is_awaited));
     let preparing = async {
+        let held = shared.standby(&offer.name).await?;
+        let is_passed_on = locked(&held.state).expected == Some(from);
         let serving = Serving {
             shared: shared.clone(),
-            held: shared.standby(&offer.name).await?,
+            held,
             from,
+            is_passed_on,
         };
         let _ = timeout(NEWS_TIME_MAX, async {
             while serving.check_sender().is_err() {
@@ -111,6 +116,12 @@ pub(crate) async fn serve(
         return;
     };
     locked(&serving.held.state).idle_since = None;
+    let is_passed_on = serving.is_passed_on;
+    let before = serving
+        .held
+        .standby
+        .newest_round()
+        .map(|round| round.number);
     // A home that compares a large file is silent for long.
     let (held, (mut input, mut output)) = (
         serving.held.clone(),
@@ -124,6 +135,10 @@ pub(crate) async fn serve(
         .map(drop)
     {
         Ok(()) => {
+            let round = held.standby.newest_round().map(|round| round.number);
+            if round != before && !is_passed_on {
+                held.note_round_of_home();
+            }
             upkeep::tell_round(shared, &held).await;
             drop(tokio::spawn(shared.stop.clone().run_until_cancelled_owned(
                 upkeep::after_round(shared.clone(), held),
@@ -142,7 +157,9 @@ impl Serving {
         offer: RoundOffer,
         index: OwnedMutexGuard<()>,
     ) -> Result<Option<OwnedMutexGuard<()>>, CopyFailure> {
-        let Self { shared, held, from } = &self;
+        let Self {
+            shared, held, from, ..
+        } = &self;
         crate::other_disk::check(shared)?;
         let round = held
             .standby
@@ -185,6 +202,10 @@ impl Serving {
                 .await?;
             index
         };
+        if self.is_passed_on {
+            (held.note_unknown_descent())
+                .map_err(|error| shared.file_failure(&held.name, &error))?;
+        }
         Ok(Some(seeding::seed(shared, held, index, offer.bytes).await))
     }
 
