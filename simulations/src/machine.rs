@@ -54,6 +54,10 @@ pub struct Machine {
     pub(crate) rounds: BTreeMap<String, (usize, KeptRound)>,
     /// Whether rounds for it fail, although its disk works.
     pub refuses_rounds: bool,
+    /// Whether its rounds need a longer pause than they may have, while tasks write.
+    pub pauses_too_long: bool,
+    /// How many rounds have failed for that reason.
+    pub long_pauses: u32,
     /// The volumes whose data has last arrived by a move.
     pub(crate) moved_here: BTreeSet<String>,
     /// The work with snapshots that the agent does now, each with the data from when it began.
@@ -204,6 +208,8 @@ impl Machine {
             set_aside: None,
             rounds: BTreeMap::new(),
             refuses_rounds: false,
+            pauses_too_long: false,
+            long_pauses: 0,
             moved_here: BTreeSet::new(),
             snapshot_jobs: BTreeMap::new(),
             app_jobs: Vec::new(),

@@ -87,6 +87,7 @@ impl Peer {
         overview.updates = upkeep::updates(&self.known.desired);
         overview.maintenance = upkeep::maintenance(&self.known.desired);
         overview.planned = upkeep::planned_work(&self.known, &overview);
+        overview.current_keepers = self.running.copying.current_keepers(&self.known);
         let voters = self.voters().into_iter().flat_map(|all| all.members);
         overview.maintenance.absent_voters = voters
             .filter(|one| !one.can_vote)

@@ -35,6 +35,9 @@ pub enum Finding {
     /// A round of the data with this name has reached the standbys of all its keepers, at this cost. Only then may the next one come early.
     #[doc(hidden)]
     Cost(String, RoundCost),
+    /// A round of the data with this name has paused its tasks for as long as it may, and has failed.
+    #[doc(hidden)]
+    PausedTooLong(String),
     /// This machine's standby of the data with this name has this round.
     #[doc(hidden)]
     Kept(String, KeptRound),

@@ -37,6 +37,10 @@ pub struct DataOverview {
     #[doc(hidden)]
     #[serde(skip)]
     pub planned: PlannedWork,
+    /// For the data of this node, by its name: the keepers that have its last round. They must not wait while others catch up.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub current_keepers: BTreeMap<String, BTreeSet<NodeId>>,
 }
 
 /// The work in progress that interrupts apps on purpose.

@@ -25,6 +25,7 @@ const EVENTS: usize = 3;
 const STOP_LOSES_NOTHING: &str = "an orderly stop loses no write";
 const MOVE_LOSES_NOTHING: &str = "a move loses no write";
 const DEATH_LOSES_LITTLE: &str = "a death loses at most ten seconds of writes";
+const PAUSES_ARE_RARE: &str = "an app is not paused in vain again and again";
 const RETURNS: &str = "data returns to its folder";
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -189,7 +190,22 @@ impl Life<'_> {
         self.pass(SETTLE)
     }
 
+    /// From now on, the app gets a copy only while it is stopped.
+    fn outgrow_pauses(&mut self) -> Result<(), Violation> {
+        tracing::info!("event: rounds need too long a pause");
+        let owner = &mut self.run.world.machines[OWNER];
+        (owner.pauses_too_long, owner.long_pauses) = (true, 0);
+        self.pass(SETTLE * 3)?;
+        match self.run.world.machines[OWNER].long_pauses {
+            0..=2 => Ok(()),
+            count => Err((self.run).violation(PAUSES_ARE_RARE, format!("{count} times"))),
+        }
+    }
+
     fn down_and_shut_down(&mut self) -> Result<(), Violation> {
+        if self.run.case.seed.is_multiple_of(3) {
+            self.outgrow_pauses()?;
+        }
         tracing::info!("event: down, and a shutdown");
         let by = self.rng.random_range(0..self.run.world.machines.len());
         self.command(by, |peer| Some(APP.down(peer)));
@@ -201,6 +217,7 @@ impl Life<'_> {
         let missed = (STOP_LOSES_NOTHING, "the shutdown does not end");
         self.until(missed, |world| !world.machines[OWNER].has_agent())?;
         let all = writes(&self.run.world, OWNER);
+        self.run.world.machines[OWNER].pauses_too_long = false;
         self.pass(SECOND * 10)?;
         self.command(1, |peer| Some(APP.up_with_folder(peer)));
         self.expect_heir(STOP_LOSES_NOTHING, OWNER, &all)

@@ -8,7 +8,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::{
     peer::{Input, Ticket},
     recovery::{Finding, Holding, KeptRound, LEFT_BEHIND, RoundCost},
-    spec::ServiceSpec,
+    spec::{Copies, ServiceSpec},
     volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 
@@ -41,6 +41,9 @@ impl World {
             return;
         };
         let result = match &job.work {
+            SnapshotWork::Take { settings, .. } if self.pauses_too_long(index, job, settings) => {
+                Err(self.end_long_pause(index, job))
+            }
             SnapshotWork::Take {
                 keeper, previous, ..
             } => self.take_snapshot(index, job, (keeper, previous.as_ref()), at_start),
@@ -58,6 +61,25 @@ impl World {
             peer.report_finding(Finding::Cost(job.slot.clone(), COST));
         }
         self.input(index, Input::Snapshot { ticket, result });
+    }
+
+    fn pauses_too_long(&self, index: usize, job: &SnapshotJob, settings: &Copies) -> bool {
+        let machine = &self.machines[index];
+        let running = machine.tasks.values().filter(|task| task.is_running);
+        let mut mounts = running.flat_map(|task| &task.spec.container().mounts);
+        machine.pauses_too_long
+            && !settings.pause_max.is_zero()
+            && mounts.any(|mount| (job.volumes.iter()).any(|one| one.volume.name == mount.source))
+    }
+
+    /// The jobs of a round share their pause, so the last one tells of it.
+    fn end_long_pause(&mut self, index: usize, job: &SnapshotJob) -> CopyFailure {
+        let machine = &mut self.machines[index];
+        if let Some(peer) = (machine.peer.as_mut()).filter(|_| machine.snapshot_jobs.is_empty()) {
+            machine.long_pauses += 1;
+            peer.report_finding(Finding::PausedTooLong(job.slot.clone()));
+        }
+        CopyFailure::lasting("the pause is too short".to_owned())
     }
 
     /// Tells an agent which rounds its machine keeps.

@@ -5,6 +5,7 @@ mod mirrors;
 mod moves;
 mod operations;
 mod outages;
+mod pacing;
 mod projects;
 mod remedies;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_scheduler::volume::{SnapshotJob, SnapshotWork, short_id};
+use shoal_scheduler::volume::{SnapshotJob, SnapshotWork};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -11,14 +11,11 @@ use crate::{Shared, care::Care, snapshots::pausing::ReservedVolumes};
 /// The wait after such a round is at least so many times as long as its pause.
 const WAIT_PER_PAUSE: u32 = 100;
 
-/// When the recorded copy of a job's keeper was made.
-fn copied_at(shared: &Shared, job: &SnapshotJob) -> Option<Duration> {
-    let SnapshotWork::Take { previous, .. } = &job.work else {
-        return None;
-    };
-    let (id, view) = (short_id(previous.as_ref()?), shared.view.borrow());
-    let mut kept = view.copies.iter().flat_map(|one| &one.kept);
-    kept.find(|one| one.id == id).map(|one| one.taken_at)
+/// Whether the peer says that a job's keeper has the last round.
+fn is_current(shared: &Shared, job: &SnapshotJob) -> bool {
+    let overview = shared.overview.borrow();
+    let current = overview.current_keepers.get(&job.slot);
+    matches!(&job.work, SnapshotWork::Take { keeper, .. } if current.is_some_and(|all| all.contains(keeper)))
 }
 
 /// Sends most changes to the keepers that are behind the others. The common round that follows reports any failure.
@@ -29,14 +26,10 @@ pub(super) async fn catch_up(
     care: &Care,
     every: Duration,
 ) {
-    let newest = jobs
-        .iter()
-        .filter_map(|job| copied_at(subject.shared, job))
-        .max();
-    let (behind, current): (Vec<_>, Vec<_>) = jobs
+    let (current, behind): (Vec<_>, Vec<_>) = jobs
         .iter()
         .cloned()
-        .partition(|job| copied_at(subject.shared, job) < newest);
+        .partition(|job| is_current(subject.shared, job));
     if behind.is_empty() || current.is_empty() {
         return;
     }

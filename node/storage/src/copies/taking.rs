@@ -13,7 +13,7 @@ use shoal_membership::NodeId;
 use shoal_scheduler::{
     recovery::Finding,
     spec::Copies,
-    view::{ClusterView, NodeStatus},
+    view::NodeStatus,
     volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork},
 };
 use tokio::{sync::oneshot, time::timeout};
@@ -49,24 +49,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub(crate) struct Taking {
     /// The users who wait for the next copy.
     requests: Mutex<BTreeMap<String, Waiting>>,
-    long_pauses: Mutex<BTreeMap<String, LongPause>>,
     quiet: super::quiet::Quiet,
-}
-
-/// A snapshot that has paused its tasks for as long as it may, and has failed. After two of them, the next would probably do the same.
-/// So there is none for a while, unless a user allows a longer pause.
-#[derive(Clone)]
-struct LongPause {
-    failure: CopyFailure,
-    pause_max: Duration,
-    at: Instant,
-    /// This doubles with each failure.
-    wait: Duration,
-}
-
-impl LongPause {
-    const WAIT_MIN: Duration = Duration::from_secs(600);
-    const WAIT_MAX: Duration = Duration::from_secs(6 * 3_600);
 }
 
 /// A user's request that the next copies of a slot fulfil.
@@ -126,7 +109,6 @@ pub(super) async fn take(
     settings: &Copies,
 ) -> Vec<SnapshotResult> {
     let slot = &jobs[0].slot;
-    let last = locked(&shared.taking.long_pauses).get(slot).cloned();
     let request = locked(&shared.taking.requests)
         .remove(slot)
         .filter(|one| !one.reply.is_closed());
@@ -137,20 +119,6 @@ pub(super) async fn take(
         report_unchanged(shared, jobs, settings, true);
         return vec![Ok(None); jobs.len()];
     }
-    let last = last.filter(|last| last.pause_max == settings.pause_max && request.is_none());
-    let resting = last.as_ref().filter(|last| last.at.elapsed() < last.wait);
-    let (settings, rests) = match resting {
-        // The dump must be copied all the same.
-        Some(_) if settings.before.is_some() => (
-            &Copies {
-                pause_max: Duration::ZERO,
-                ..settings.clone()
-            },
-            true,
-        ),
-        Some(last) => return vec![Err(last.failure.clone()); jobs.len()],
-        None => (settings, false),
-    };
     let (taken, pause, burden) = match reserve(shared, &jobs[0]).await {
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
@@ -175,30 +143,16 @@ pub(super) async fn take(
     let results = taken.unwrap_or_else(|failure| vec![Err(failure); jobs.len()]);
     tracing::debug!(%slot, ?pause, ?burden, "a round of copies has ended");
     shared.tell(Finding::Paused(slot.clone(), burden)).await;
+    if !pause.is_zero() && pause >= settings.pause_max && results.iter().any(Result::is_err) {
+        shared.tell(Finding::PausedTooLong(slot.clone())).await;
+    }
     if let Some(request) = request {
         reply(shared, request, jobs, results.clone()).await;
     }
     let mut failures = results.iter().filter_map(|result| result.as_ref().err());
-    if failures.clone().any(may_be_of_disk) {
+    if failures.any(may_be_of_disk) {
         let names = jobs[0].volumes.iter().map(|one| one.volume.name.clone());
         crate::watching::look_for_bad_files(shared, names.collect()).await;
-    }
-    if let Some(failure) = failures
-        .next()
-        .filter(|_| !pause.is_zero() && pause >= settings.pause_max)
-    {
-        let wait = last.map_or(Duration::ZERO, |last| {
-            (last.wait * 2).clamp(LongPause::WAIT_MIN, LongPause::WAIT_MAX)
-        });
-        let pause = LongPause {
-            failure: failure.clone(),
-            pause_max: settings.pause_max,
-            at: Instant::now(),
-            wait,
-        };
-        locked(&shared.taking.long_pauses).insert(slot.clone(), pause);
-    } else if !rests && results.iter().any(Result::is_ok) {
-        locked(&shared.taking.long_pauses).remove(slot);
     }
     results
 }
@@ -280,29 +234,61 @@ fn keeper_of(job: &SnapshotJob) -> Option<NodeId> {
     }
 }
 
+/// The name of the standbys, or of the repositories, that get these copies.
+async fn name_of(shared: &Shared, jobs: &[SnapshotJob]) -> Result<String, CopyFailure> {
+    let slot = &jobs[0].slot;
+    Ok(match jobs.iter().find_map(repository_of) {
+        // Without its service, nothing says whether the data has the key of a zone.
+        Some(name) if shared.home_of(name).is_none() && slot_of(name) == slot => name.to_owned(),
+        _ => format!("{}/{slot}", shared.current_key(slot).await?),
+    })
+}
+
+/// The jobs whose keepers are back after an interruption. The peer would ask other machines, which need all the data.
+async fn worth_repeating(
+    shared: &Shared,
+    jobs: &[SnapshotJob],
+    done: &BTreeMap<NodeId, SnapshotResult>,
+) -> Vec<SnapshotJob> {
+    let was_interrupted =
+        |node| matches!(done.get(&node), Some(Err(failure)) if failure.is_interruption);
+    let is_up = |job: &SnapshotJob| {
+        let view = shared.view.borrow();
+        let keeper = keeper_of(job).and_then(|node| view.nodes.get(&node));
+        keeper.is_some_and(|node| node.status == NodeStatus::Ready)
+    };
+    let mut again = jobs.to_vec();
+    again.retain(|job| keeper_of(job).is_some_and(was_interrupted));
+    let is_first =
+        |job: &SnapshotJob| matches!(job.work, SnapshotWork::Take { previous: None, .. });
+    if again.len() == jobs.len() && jobs.iter().all(is_first) {
+        let began = Instant::now();
+        loop {
+            // The view may not show the loss yet.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if began.elapsed() > KEEPER_RETURN_MAX || again.iter().any(is_up) {
+                break;
+            }
+        }
+    }
+    again.retain(is_up);
+    again
+}
+
 async fn take_now(
     subject: &ReservedVolumes<'_>,
     jobs: &[SnapshotJob],
     settings: &Copies,
     request: Option<&Waiting>,
 ) -> Result<Vec<SnapshotResult>, CopyFailure> {
-    let (shared, job, care) = (
-        subject.shared,
-        &jobs[0],
-        Care::of(Some(settings.clone()), Duration::ZERO),
-    );
-    let name = match jobs.iter().find_map(repository_of) {
-        // Without its service, nothing says whether the data has the key of a zone.
-        Some(name) if shared.home_of(name).is_none() && slot_of(name) == job.slot => {
-            name.to_owned()
-        }
-        _ => format!("{}/{}", shared.current_key(&job.slot).await?, job.slot),
-    };
+    let shared = subject.shared;
+    let care = Care::of(Some(settings.clone()), Duration::ZERO);
+    let name = name_of(shared, jobs).await?;
     // The parts of a user's snapshot wait for each other.
     let is_routine = request.is_none() && !subject.is_awaited;
     let _turn = match is_routine {
         true => {
-            await_setup(subject, job).await?;
+            await_setup(subject, &jobs[0]).await?;
             shared.budget.round().await
         }
         false => None,
@@ -314,68 +300,26 @@ async fn take_now(
         true => subject.round(&name, jobs, &care, request.is_some()).await?,
         false => Default::default(),
     };
-    // After a failure, the peer asks another machine, which would need all the data. A keeper that is back has most of it.
-    let was_interrupted =
-        |node| matches!(done.get(&node), Some(Err(failure)) if failure.is_interruption);
-    let mut again = Vec::from_iter(
-        jobs.iter()
-            .filter(|job| request.is_none() && keeper_of(job).is_some_and(was_interrupted))
-            .cloned(),
-    );
-    let is_up = |view: &ClusterView, job: &SnapshotJob| {
-        keeper_of(job)
-            .and_then(|node| view.nodes.get(&node))
-            .is_some_and(|node| node.status == NodeStatus::Ready)
+    let again = match request {
+        Some(_) => Vec::new(),
+        None => worth_repeating(shared, jobs, &done).await,
     };
-    if again.len() == jobs.len()
-        && jobs
-            .iter()
-            .all(|job| matches!(job.work, SnapshotWork::Take { previous: None, .. }))
-    {
-        let began = Instant::now();
-        loop {
-            // The view may not show the loss yet.
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            if began.elapsed() > KEEPER_RETURN_MAX
-                || again.iter().any(|job| is_up(&shared.view.borrow(), job))
-            {
-                break;
-            }
-        }
-    }
-    again.retain(|job| is_up(&shared.view.borrow(), job));
     if !again.is_empty() {
-        done.extend(
-            subject
-                .round(&name, &again, &care, false)
-                .await
-                .unwrap_or_default(),
-        );
+        let repeated = subject.round(&name, &again, &care, false).await;
+        done.extend(repeated.unwrap_or_default());
     }
-    let rest = Vec::from_iter(
-        jobs.iter()
-            .filter(|job| keeper_of(job).is_some_and(|node| !done.contains_key(&node)))
-            .cloned(),
-    );
+    let mut rest = jobs.to_vec();
+    rest.retain(|job| keeper_of(job).is_some_and(|node| !done.contains_key(&node)));
     if !rest.is_empty() {
         *locked(&subject.last_round) = None;
         let _turn = match request {
             Some(_) => None,
             None => Some(shared.budget.packed.acquire().await),
         };
-        let results = super::packed::take(
-            subject,
-            &name,
-            &rest,
-            &care,
-            request.and_then(|one| one.purpose),
-        )
-        .await;
-        done.extend(
-            rest.iter()
-                .filter_map(keeper_of)
-                .zip(results.unwrap_or_else(|failure| vec![Err(failure); rest.len()])),
-        );
+        let purpose = request.and_then(|one| one.purpose);
+        let results = super::packed::take(subject, &name, &rest, &care, purpose).await;
+        let results = results.unwrap_or_else(|failure| vec![Err(failure); rest.len()]);
+        done.extend(rest.iter().filter_map(keeper_of).zip(results));
     }
     Ok(jobs
         .iter()

@@ -16,6 +16,7 @@
 mod before_move;
 mod health;
 mod keeping;
+mod long_pauses;
 mod pace;
 mod parting;
 mod restoring;
@@ -25,7 +26,10 @@ mod schedule;
 mod setting_aside;
 mod taking;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use shoal_membership::NodeId;
 
@@ -77,7 +81,7 @@ struct Machine {
     faults: Vec<DiskFault>,
     /// The same for the images of mirrored volumes.
     image_faults: Vec<DiskFault>,
-    exchanged: std::collections::BTreeSet<String>,
+    exchanged: BTreeSet<String>,
     other_writers: Vec<OtherWriter>,
     reboots: bool,
     health: health::Health,
@@ -168,6 +172,7 @@ impl Copying {
                     schedule.note_cost(Some(cost));
                 }
             }
+            Finding::PausedTooLong(name) => self.taking.note_long_pause(&name),
             Finding::Kept(name, round) => self.keeping.note(name, round),
             Finding::Departures(all) => self.returning.departures = all,
             Finding::CopyWanted(name) => {
@@ -197,6 +202,11 @@ impl Copying {
     /// See [`Footprint::lag`](crate::capacity::Footprint::lag).
     pub(super) fn lag_of(&self, service: ServiceId) -> Option<Duration> {
         self.taking.lag_of(service)
+    }
+
+    /// For each group of this node, by its name: the keepers that have its last round.
+    pub(crate) fn current_keepers(&self, known: &Knowledge) -> BTreeMap<String, BTreeSet<NodeId>> {
+        self.taking.current_keepers(known)
     }
 
     /// The groups that get their last copy, or have it. No task may write to their volumes.

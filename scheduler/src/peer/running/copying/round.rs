@@ -28,12 +28,25 @@ use crate::{
 pub(super) const STRIDE: u64 = 64;
 
 /// What the keepers have got since the last recorded round.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unrecorded {
     /// The keepers of the last round.
     keepers: BTreeSet<NodeId>,
     /// The rounds that are newer than their keepers' records.
     newer: BTreeMap<NodeId, CopyRecord>,
+}
+
+impl Unrecorded {
+    /// The keepers of the last round. After a restart, the records say which these are.
+    pub(super) fn current_keepers(&self, known: &Knowledge, group: &Group) -> BTreeSet<NodeId> {
+        if !self.keepers.is_empty() {
+            return self.keepers.clone();
+        }
+        let copies = copies::copies_of_group(&known.desired, group);
+        let newest = copies.iter().map(|(_, copy)| copy.age_key()).max();
+        let current = (copies.iter()).filter(|(_, copy)| Some(copy.age_key()) == newest);
+        current.map(|(keeper, _)| *keeper).collect()
+    }
 }
 
 #[derive(Debug)]
@@ -44,6 +57,7 @@ pub(super) struct Round {
     is_recorded: bool,
     /// Whether it has changed a record.
     pub(super) has_written: bool,
+    pub(super) may_pause: bool,
     unrecorded: Unrecorded,
     /// The keepers that were not asked yet, the best last.
     waiting: Vec<NodeId>,
@@ -80,6 +94,7 @@ impl Round {
             pattern,
             is_recorded: true,
             has_written: false,
+            may_pause: true,
             unrecorded: Unrecorded::default(),
             waiting,
             served: Vec::new(),
@@ -105,6 +120,11 @@ impl Round {
 
     pub(super) const fn has_failed(&self) -> bool {
         self.trouble.is_some()
+    }
+
+    /// Other keepers would fail in the same way.
+    pub(super) fn ask_no_more(&mut self) {
+        self.waiting.clear();
     }
 
     /// Those that have the data of this round.
@@ -207,6 +227,7 @@ impl Round {
             previous: previous.clone(),
             settings: Copies {
                 before: settings.before.clone().filter(|_| !self.has_run_command),
+                pause_max: settings.pause_max * u32::from(self.may_pause),
                 ..settings.clone()
             },
         };

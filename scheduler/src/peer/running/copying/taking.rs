@@ -1,10 +1,16 @@
 //! The home's part: regular copies of its volumes, and a last one if it is sick or shuts down.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use shoal_membership::NodeId;
 
 use super::{
     Jobs, Machine, Writers,
     health::Health,
+    long_pauses::LongPauses,
     parting::Parting,
     record_trouble,
     round::{Round, Unrecorded},
@@ -56,6 +62,7 @@ struct Held {
     schedule: Schedule,
     round: Option<Round>,
     unrecorded: Unrecorded,
+    long_pauses: LongPauses,
     health: Health,
     /// Set while this node gives the data up. Then no task may write to it.
     departure: Option<Departure>,
@@ -77,6 +84,19 @@ struct Departure {
 impl Taking {
     pub(super) fn schedule_of(&mut self, name: &str) -> Option<&mut Schedule> {
         self.groups.get_mut(name).map(|held| &mut held.schedule)
+    }
+
+    pub(super) fn note_long_pause(&mut self, name: &str) {
+        if let Some(held) = self.groups.get_mut(name) {
+            held.long_pauses.tell();
+        }
+    }
+
+    pub(super) fn current_keepers(&self, known: &Knowledge) -> BTreeMap<String, BTreeSet<NodeId>> {
+        let of = |held: &Held| held.unrecorded.current_keepers(known, &held.group);
+        (self.groups.iter())
+            .map(|(name, held)| (name.clone(), of(held)))
+            .collect()
     }
 
     pub(super) fn lag_of(&self, service: ServiceId) -> Option<Duration> {
@@ -194,6 +214,7 @@ impl Held {
             schedule,
             round: None,
             unrecorded: Unrecorded::default(),
+            long_pauses: LongPauses::default(),
             health: Health::default(),
             departure: None,
             failed_at: Duration::ZERO,
@@ -302,12 +323,18 @@ impl Held {
         let is_slowed = interval > settings.every;
         self.report.slowed_to = if is_slowed { interval } else { Duration::ZERO };
         self.schedule.note_writers(writers != Writers::Stopped, now);
+        if self.long_pauses.poll(settings, now) {
+            self.round.iter_mut().for_each(Round::ask_no_more);
+        }
         if let Some(mut round) = self
             .round
             .take_if(|round| !round.advance(known, out, jobs, copied))
         {
             if round.has_failed() {
                 self.schedule.note_cost(None);
+            } else if round.may_pause && writers != Writers::Stopped && !round.keepers().is_empty()
+            {
+                self.long_pauses.end();
             }
             let is_recorded;
             (is_recorded, self.unrecorded) =
@@ -349,12 +376,43 @@ impl Held {
         self.schedule
             .note_setup(is_first && writers == Writers::SettingUp, now);
         let quick = self.schedule.quick_interval(settings, share_for_quick);
-        if self.round.is_none()
-            && jobs.is_due(self.schedule.next_at(quick.unwrap_or(interval)), now)
-        {
-            let is_recorded = self.schedule.begin(is_first, settings.every, now) || quick.is_none();
-            let round = Round::new(known, &self.slot, &self.group);
-            self.round = Some(round.after(std::mem::take(&mut self.unrecorded), is_recorded));
+        if self.round.is_none() {
+            let due = (
+                self.schedule.next_at(quick.unwrap_or(interval)),
+                quick.is_some(),
+            );
+            self.begin_round(known, jobs, (settings, writers), due, is_first);
+        }
+    }
+
+    /// Begins a regular round if it is due.
+    fn begin_round(
+        &mut self,
+        known: &Knowledge,
+        jobs: &mut Jobs,
+        (settings, writers): (&Copies, Writers),
+        (due_at, is_quick): (Duration, bool),
+        is_first: bool,
+    ) {
+        let now = known.clock.now.monotonic;
+        let rest_until = match self.schedule.is_wanted || writers == Writers::Stopped {
+            true => Duration::ZERO,
+            false => self.long_pauses.rest_until(),
+        };
+        // A dump is worth a round without a pause.
+        let has_dump = settings.before.is_some();
+        if jobs.is_due(
+            if has_dump {
+                due_at
+            } else {
+                due_at.max(rest_until)
+            },
+            now,
+        ) {
+            let is_recorded = self.schedule.begin(is_first, settings.every, now) || !is_quick;
+            let mut round = Round::new(known, &self.slot, &self.group);
+            round.may_pause = now >= rest_until;
+            self.round = Some(round.after(self.unrecorded.clone(), is_recorded));
             jobs.is_due(now + Duration::from_millis(1), now);
         }
     }
