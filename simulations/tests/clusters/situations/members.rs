@@ -71,9 +71,21 @@ fn voters_take_over_again_after_the_only_manager_has_forgotten_that_they_did() {
 /// The node is behind a NAT, and the only machine that it reaches is a worker, too.
 #[test]
 fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
+    drop_void_order_behind(|world, machine| {
+        world.add_site(machine..machine + 1, shoal_sim::links::Nat::Symmetric, None);
+    });
+}
+
+/// No dial fails, so only the probes show that the manager can't be asked.
+#[test]
+fn a_demoted_node_drops_its_void_orders_if_only_indirect_probes_reach_the_manager() {
+    drop_void_order_behind(World::put_behind_nat);
+}
+
+fn drop_void_order_behind(hide: impl Fn(&mut World, usize)) {
     let mut world = World::new(3, Profile::Lan, 1);
     for machine in [1, 2] {
-        world.add_site(machine..machine + 1, shoal_sim::links::Nat::Symmetric, None);
+        hide(&mut world, machine);
     }
     world.found();
     world.run_for(SECOND * 30);

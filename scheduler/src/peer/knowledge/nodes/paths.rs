@@ -70,7 +70,8 @@ impl Nodes {
 
     /// Whether a question reaches this member. Behind a NAT, or in another zone, it may not.
     pub(crate) fn can_ask(&self, node: &NodeId) -> bool {
-        self.is_near(node) || self.uplinks.links.contains_key(node)
+        (self.is_near(node) && !self.relays.silent.contains(node))
+            || self.uplinks.links.contains_key(node)
     }
 
     /// Whether a zone has a node that is known to be alive.
