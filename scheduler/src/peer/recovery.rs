@@ -1,5 +1,6 @@
 //! Takes the driver's findings about data, and gives it the results of the [rule for recovery](crate::recovery).
 
+use super::running::Copying;
 use super::{
     Peer,
     orders::volume::survey::{self, Purpose},
@@ -45,6 +46,9 @@ impl Peer {
                 let payload = json(&updates).filter(|_| *updates != Default::default());
                 let key = Key::system(kind::IMAGE_UPDATES, app);
                 self.out.record_fact(&self.known.desired, key, payload);
+            }
+            Finding::SetAside { service, snapshot } => {
+                Copying::note_set_aside(&self.known, &mut self.out, &service, snapshot);
             }
             // This comes with each round, but matters only once a home has failed.
             Finding::Kept(..) if !self.running.copying.has_orphans() => {

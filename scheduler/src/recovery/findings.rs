@@ -38,6 +38,14 @@ pub enum Finding {
     /// A round of the data with this name has paused its tasks for as long as it may, and has failed.
     #[doc(hidden)]
     PausedTooLong(String),
+    /// A mirror has replaced files that existed only on this machine.
+    #[doc(hidden)]
+    SetAside {
+        /// The name of the service that has written them.
+        service: String,
+        /// The snapshot that has them now.
+        snapshot: String,
+    },
     /// This machine's standby of the data with this name has this round.
     #[doc(hidden)]
     Kept(String, KeptRound),

@@ -348,10 +348,12 @@ impl World {
             if let Some(hidden) =
                 hidden.filter(|data| data.copy_of.is_none() && !writes.starts_with(&data.writes))
             {
-                machine.snapshots.insert(
-                    format!("n{}h{}", index + 1, machine.snapshots.len()),
-                    [(name.clone(), hidden)].into(),
-                );
+                let snapshot = format!("n{}h{}", index + 1, machine.snapshots.len());
+                (machine.snapshots).insert(snapshot.clone(), [(name.clone(), hidden)].into());
+                if let Some((peer, one)) = machine.peer.as_mut().zip(wanted.get(&name)) {
+                    let service = one.saved.volume.service.clone();
+                    peer.report_finding(Finding::SetAside { service, snapshot });
+                }
             }
             let service = wanted
                 .get(&name)

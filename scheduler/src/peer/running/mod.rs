@@ -44,7 +44,7 @@ use std::{
     time::Duration,
 };
 
-use copying::Copying;
+pub(super) use copying::Copying;
 use moves::Moves;
 use questions::{has_data_of, is_removed, may_decide, outranks_me};
 use singletons::Singleton;

@@ -381,3 +381,24 @@ fn a_power_cut_of_the_new_primary_at_any_moment_of_a_takeover_leaves_a_current_r
         assert!(writes(&world, places(&world)[0]).starts_with(&before));
     }
 }
+
+/// The mirror is turned on while the old home is cut off, and brings the data back before that has looked at its files.
+#[test]
+fn writes_that_a_returning_mirror_replaces_are_reported() {
+    let (mut world, newer) = with_uncopied_write(1);
+    world.links.partition(&[0], &[1, 2]);
+    let new = restored(&mut world, SECOND * 120);
+    deploy(&mut world, new, &mirrored(true, 0));
+    let mut at_home = mirrored(true, 0);
+    at_home["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.hostname==n1"]);
+    deploy(&mut world, new, &at_home);
+    world.links.mend();
+    assert!(until(&mut world, SECOND * 120, |world| places(world) == [0]));
+    pass(&mut world, SECOND * 10);
+    let [aside] = &copies(&mut world, new).set_aside[..] else {
+        panic!("users are not told");
+    };
+    assert_eq!(aside.node, world.machines[0].id());
+    let mut kept = world.machines[0].snapshots.values();
+    assert!(kept.any(|one| one["data"].writes.starts_with(&newer)));
+}

@@ -44,7 +44,7 @@ use crate::{
     },
     reconcile::SlotKey,
     recovery::{BOOT_TIME, DiskFault, Finding, OtherWriter},
-    task::ServiceId,
+    task::{ServiceId, Slot},
     volume::{CopyRecord, CopyTopic, SnapshotJob, SnapshotResult},
 };
 
@@ -160,6 +160,7 @@ impl Copying {
             | Finding::Drilled(_)
             | Finding::Maintained(_)
             | Finding::Gate(_)
+            | Finding::SetAside { .. }
             | Finding::Updates(..) => {}
             Finding::Reboots => self.machine.reboots = true,
             Finding::Paused(name, pause) => {
@@ -180,6 +181,25 @@ impl Copying {
                     schedule.is_wanted = true;
                 }
             }
+        }
+    }
+
+    /// Data may return to its old home in a mirror, before that node has set aside what a restore has replaced.
+    pub(crate) fn note_set_aside(
+        known: &Knowledge,
+        out: &mut Outbox,
+        service: &str,
+        snapshot: String,
+    ) {
+        let catalog = &known.desired.catalog;
+        let slot = (catalog.service_named(service)).map(|one| (one.record.id, Slot::Number(1)));
+        let is_restored = |slot: &SlotKey| {
+            catalog
+                .home(slot)
+                .is_some_and(|home| home.restore.is_some())
+        };
+        if let Some(slot) = slot.filter(is_restored) {
+            record_set_aside(known, out, &slot, snapshot);
         }
     }
 
