@@ -56,6 +56,12 @@ impl Registry {
         remedy
     }
 
+    /// The orders that a member would refuse, if it lacked them.
+    pub(crate) fn void_orders(&self) -> Vec<WriteId> {
+        let void = self.held_where(|signed| self.is_void_order(signed));
+        void.iter().map(|signed| signed.id()).collect()
+    }
+
     /// Gives up refused writes, and what rests on them. Returns the entries that changed.
     pub fn let_go(&mut self, refused: &[WriteId]) -> BTreeSet<Key> {
         let held = Vec::from_iter(refused.iter().filter_map(|id| self.held(id)));

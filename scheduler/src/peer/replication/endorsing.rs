@@ -3,6 +3,8 @@
 //! The node that carries out a removal endorses the writes that it holds. Other members may hold more, or learn
 //! of the removal later. So if a member refuses a write twice, with some time between, a node that holds the
 //! write endorses it. That time is random, so usually only one of many holders does so. A node that may not endorse waits longer.
+//!
+//! A refusal may reach no manager, as between two NATs. So after a minute or two, managers endorse without one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,6 +43,8 @@ pub(crate) struct Endorsing {
     next: Option<Duration>,
     /// Endorsements that were not needed at the last check.
     idle: BTreeSet<Key>,
+    /// The orders that lacked an endorsement at the last check.
+    lacking: BTreeSet<WriteId>,
 }
 
 impl Endorsing {
@@ -106,7 +110,7 @@ impl Endorsing {
         known.desired.registry.let_go(&dropped)
     }
 
-    /// Removes endorsements that are no longer needed. Each node removes its own. The first node on the roster also
+    /// Adds endorsements that are lacking, and removes those that are no longer needed. Each node removes its own. The first node on the roster also
     /// removes those by nodes that are gone.
     pub(crate) fn poll(&mut self, desired: &Desired, clock: &Clock, out: &mut Outbox) {
         let now = clock.now.monotonic;
@@ -118,6 +122,9 @@ impl Endorsing {
             return;
         }
         self.next = Some(now.saturating_add(INTERVAL));
+        if !desired.is_demoted() && !desired.was_removed {
+            self.endorse_unasked(desired, out);
+        }
         let roster = desired.catalog.roster();
         let is_first = roster.keys().next() == Some(&desired.me());
         let is_ours = |by: NodeId| by == desired.me() || (is_first && !roster.contains_key(&by));
@@ -127,6 +134,21 @@ impl Endorsing {
         let before = std::mem::replace(&mut self.idle, idle.clone());
         for key in idle.intersection(&before) {
             out.record_fact(desired, key.clone(), None);
+        }
+    }
+
+    fn endorse_unasked(&mut self, desired: &Desired, out: &mut Outbox) {
+        let lacking = BTreeSet::from_iter(desired.registry.void_orders());
+        let before = std::mem::replace(&mut self.lacking, lacking);
+        let due = Vec::from_iter(
+            self.lacking
+                .intersection(&before)
+                .take(ENDORSED_MAX)
+                .cloned(),
+        );
+        let writes = desired.registry.remedy(&due, Refuser::Worker, true).endorse;
+        for (key, payload) in endorsements_of(desired.me(), writes.iter().map(Arc::as_ref)) {
+            out.request_write(desired, WriteRequest::Machine { key, payload });
         }
     }
 }
@@ -160,11 +182,12 @@ fn refuser(known: &Knowledge, by: &NodeId) -> Refuser {
 /// Whether this is a worker that can compare its state with none of the living managers, as behind a NAT.
 fn hears_managers_only_through_others(known: &Knowledge) -> bool {
     let (desired, nodes) = (&known.desired, &known.nodes);
-    let mut living = desired
-        .promoted()
-        .filter(|node| nodes.presence.is_alive(node))
+    // A void eviction of a manager is among the writes to give up.
+    let members = (desired.catalog.roster().keys()).chain(desired.catalog.evicted().keys());
+    let mut living = members
+        .filter(|node| !desired.registry.trust().is_demoted(node) && nodes.presence.is_alive(node))
         .peekable();
-    desired.is_demoted() && living.peek().is_some() && !living.any(|node| nodes.can_ask(&node))
+    desired.is_demoted() && living.peek().is_some() && !living.any(|node| nodes.can_ask(node))
 }
 
 /// Confirms the demotion of this node, if it has not done so yet.

@@ -1,5 +1,7 @@
 //! Members that have lost their state, or can't dial each other.
 
+use std::time::Duration;
+
 use serde_json::json;
 use shoal_membership::Profile;
 use shoal_scheduler::order::{Order, OrderError, WriteConcern};
@@ -71,7 +73,7 @@ fn voters_take_over_again_after_the_only_manager_has_forgotten_that_they_did() {
 /// The node is behind a NAT, and the only machine that it reaches is a worker, too.
 #[test]
 fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
-    drop_void_order_behind(|world, machine| {
+    drop_void_order_behind(SECOND * 5, |world, machine| {
         world.add_site(machine..machine + 1, shoal_sim::links::Nat::Symmetric, None);
     });
 }
@@ -79,10 +81,19 @@ fn a_demoted_node_drops_its_void_orders_without_reaching_a_manager() {
 /// No dial fails, so only the probes show that the manager can't be asked.
 #[test]
 fn a_demoted_node_drops_its_void_orders_if_only_indirect_probes_reach_the_manager() {
-    drop_void_order_behind(World::put_behind_nat);
+    drop_void_order_behind(SECOND * 5, World::put_behind_nat);
 }
 
-fn drop_void_order_behind(hide: impl Fn(&mut World, usize)) {
+/// The eviction of the manager is one of the void orders.
+#[test]
+fn a_demoted_node_drops_its_void_orders_although_it_has_evicted_the_manager() {
+    drop_void_order_behind(SECOND * 300, |world, machine| {
+        world.add_site(machine..machine + 1, shoal_sim::links::Nat::Symmetric, None);
+        world.machines[2].forget_after = Some(SECOND * 60);
+    });
+}
+
+fn drop_void_order_behind(cut_for: Duration, hide: impl Fn(&mut World, usize)) {
     let mut world = World::new(3, Profile::Lan, 1);
     for machine in [1, 2] {
         hide(&mut world, machine);
@@ -96,11 +107,35 @@ fn drop_void_order_behind(hide: impl Fn(&mut World, usize)) {
     let spec = json!({"Name": "late", "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}}});
     let spec_json = spec.to_string();
     world.order_with(2, Order::CreateService { spec_json }, WriteConcern::Local);
-    world.run_for(SECOND * 5);
+    world.run_for(cut_for);
     assert_eq!(view(&mut world, 2).services.len(), 1);
     world.links.mend();
     marks::expect("relay-refuses-an-order", || world.run_for(SECOND * 300));
     assert!(world.registries_agree() && view(&mut world, 2).services.is_empty());
+}
+
+/// The manager that has demoted the author is gone, and no refusal of the worker behind the other NAT reaches the last one.
+#[test]
+fn a_manager_endorses_what_a_worker_beyond_its_reach_refuses() {
+    let mut world = World::new(4, Profile::Lan, 1);
+    for machine in 1..4 {
+        world.add_site(machine..machine + 1, shoal_sim::links::Nat::Symmetric, None);
+    }
+    world.found();
+    world.run_for(SECOND * 30);
+    demote(&mut world, 1, 2).unwrap();
+    world.run_for(SECOND * 30);
+    world.links.partition(&[2, 3], &[0, 1]);
+    create_service(&mut world, "early", "scratch", &json!({"Global": {}}));
+    demote(&mut world, 3, 0).unwrap();
+    world.links.mend();
+    world.links.partition(&[2], &[0, 1, 3]);
+    assert!(world.run_until(SECOND * 120, |world| !world.accepts_orders(0)));
+    world.cut_power(3);
+    world.run_for(SECOND * 10);
+    world.links.mend();
+    world.run_for(SECOND * 300);
+    assert!(world.registries_agree() && view(&mut world, 2).services.len() == 1);
 }
 
 #[test]
