@@ -18,7 +18,7 @@ use shoal_scheduler::{
 };
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::{Shared, Storage, requested_snapshots};
+use crate::{Storage, machine::Machine, requested_snapshots};
 
 /// The jobs that are under way. They end when this is dropped.
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl AppJobs {
                 let (own, job) = (storage.clone(), job.clone());
                 self.tasks.spawn_on(
                     async move { (ticket, run(&own, job).await) },
-                    &storage.0.threads,
+                    &storage.0.machine.threads,
                 )
             });
             self.begun.insert(ticket, task);
@@ -59,20 +59,22 @@ impl AppJobs {
 }
 
 async fn run(storage: &Storage, job: AppJob) -> JobResult {
-    let shared = &*storage.0;
+    let parts = &*storage.0;
     match job {
         AppJob::TakeOver { project, networks } => {
-            let stopped = shared
+            let stopped = parts
+                .machine
                 .engine
                 .take_over(&project, PARKED_ENDING, &networks)
                 .await;
             stopped
                 .map(|()| JobOutput::Done)
-                .map_err(|refusal| shared.engine_failure(refusal))
+                .map_err(|refusal| parts.machine.engine_failure(refusal))
         }
         AppJob::Snapshot(services) => {
             let made =
-                requested_snapshots::create(shared, &services, Purpose::Update, None).await?;
+                requested_snapshots::create(&parts.copying, &services, Purpose::Update, None)
+                    .await?;
             Ok(JobOutput::Snapshots(
                 made.into_iter()
                     .map(|one| DataSnapshot::new(one.slot, one.ids))
@@ -89,20 +91,20 @@ async fn run(storage: &Storage, job: AppJob) -> JobResult {
         AppJob::Place(part) => place(storage, part).await,
         _ => Err(CopyFailure::lasting(format!(
             "{} does not know the job",
-            shared.own_name()
+            parts.machine.own_name()
         ))),
     }
 }
 
 /// Begins the count of an app's traffic with others. Without networks, this ends it.
 pub(crate) async fn count_traffic(
-    shared: &Shared,
+    machine: &Machine,
     app: &str,
     networks: &[NetworkId],
 ) -> Result<(), CopyFailure> {
     let (counter, bridges) = (
-        Crossings::named(&shared.data_dir, app),
-        bridges(shared, networks).await?,
+        Crossings::named(&machine.data_dir, app),
+        bridges(machine, networks).await?,
     );
     counter
         .begin(&bridges)
@@ -112,13 +114,13 @@ pub(crate) async fn count_traffic(
 
 /// The number of packets since [`count_traffic`].
 pub(crate) async fn counted_traffic(
-    shared: &Shared,
+    machine: &Machine,
     app: &str,
     networks: &[NetworkId],
 ) -> Result<u64, CopyFailure> {
     let (counter, bridges) = (
-        Crossings::named(&shared.data_dir, app),
-        bridges(shared, networks).await?,
+        Crossings::named(&machine.data_dir, app),
+        bridges(machine, networks).await?,
     );
     counter
         .read(&bridges)
@@ -127,10 +129,10 @@ pub(crate) async fn counted_traffic(
 }
 
 /// Fails if a network has other containers than tasks. No counter sees their traffic.
-async fn bridges(shared: &Shared, networks: &[NetworkId]) -> Result<Vec<String>, CopyFailure> {
+async fn bridges(machine: &Machine, networks: &[NetworkId]) -> Result<Vec<String>, CopyFailure> {
     let mut all = Vec::new();
-    for network in networks.iter().filter_map(|id| shared.engine.network(*id)) {
-        if shared.engine.other_containers(network.id).await != Some(Vec::new()) {
+    for network in networks.iter().filter_map(|id| machine.engine.network(*id)) {
+        if machine.engine.other_containers(network.id).await != Some(Vec::new()) {
             return Err(CopyFailure::lasting(format!(
                 "network {} has other containers",
                 network.name
@@ -150,7 +152,7 @@ fn node_of(part: &Part) -> Result<NodeId, CopyFailure> {
 /// Finds the keepers of a part's snapshots, and leaves out the volumes that these lack.
 async fn find_copies(storage: &Storage, part: &mut Part) -> Result<(), CopyFailure> {
     let (view, service) = (
-        storage.0.view.borrow().clone(),
+        storage.0.machine.view.borrow().clone(),
         part.slots.first().map(|(name, _)| name.clone()),
     );
     let up = view.nodes.values().filter(|node| {

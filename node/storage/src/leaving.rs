@@ -21,7 +21,9 @@ use shoal_scheduler::{
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Shared, files, receiving::has_only_outdated_files, reservation::Reservation,
+    files,
+    machine::{Machine, reservation::Reservation},
+    moving::receiving::has_only_outdated_files,
     snapshots::before_updates,
 };
 
@@ -31,16 +33,16 @@ const NEWS_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Gives an image's name to the version that `shoal compose up` would choose. So a newer one that the user has pulled keeps it.
 pub(super) async fn name_image(
-    shared: &Shared,
+    machine: &Machine,
     app: &str,
     service: Option<ServiceId>,
     image: &str,
 ) -> Result<(), CopyFailure> {
-    let resolved = shared
+    let resolved = machine
         .images
         .resolve_for(Some(app), image, namespace::of(app))
         .await;
-    let Some((resolved, engine)) = resolved.zip(shared.engine.images()) else {
+    let Some((resolved, engine)) = resolved.zip(machine.engine.images()) else {
         return Ok(());
     };
     let pinned = format!("{image}@{}", resolved.digest);
@@ -50,33 +52,33 @@ pub(super) async fn name_image(
         return Ok(());
     }
     // Without a service, the registry gets no credentials.
-    let named = shared
+    let named = machine
         .engine
         .fetch_and_tag(service.unwrap_or(ServiceId(0)), &pinned)
         .await;
-    named.map_err(|refusal| shared.engine_failure(refusal))
+    named.map_err(|refusal| machine.engine_failure(refusal))
 }
 
 /// Makes sure that arriving data may replace these volumes. Files that are no unchanged copy are set aside.
 pub(super) async fn expect(
-    shared: &Shared,
+    machine: &Machine,
     from: &str,
     mut volumes: Vec<MovedVolume>,
 ) -> Result<(Vec<MovedVolume>, Vec<String>), CopyFailure> {
-    let (mut notes, me) = (Vec::new(), shared.own_name());
+    let (mut notes, me) = (Vec::new(), machine.own_name());
     let names = Vec::from_iter(volumes.iter().map(|one| one.name.clone()));
-    let _reserved = Reservation::of(shared, &names, NEWS_TIME_MAX).await?;
-    let engine_failure = |refusal| shared.engine_failure(refusal);
+    let _reserved = Reservation::of(machine, &names, NEWS_TIME_MAX).await?;
+    let engine_failure = |refusal| machine.engine_failure(refusal);
     for MovedVolume {
         name,
         first_used_at,
         ..
     } in &mut volumes
     {
-        let Some(found) = shared.engine.volume(name).await.map_err(engine_failure)? else {
+        let Some(found) = machine.engine.volume(name).await.map_err(engine_failure)? else {
             continue;
         };
-        let failure = |error| shared.file_failure(name, &error);
+        let failure = |error| machine.file_failure(name, &error);
         // A crash may have come in the middle of `set_aside`.
         fs::create_dir_all(&found.data).map_err(failure)?;
         if files::is_empty(&found.data).map_err(failure)? || has_only_outdated_files(&found).await {
@@ -93,8 +95,12 @@ pub(super) async fn expect(
             *first_used_at = mark.first_used_at;
             continue;
         }
-        let users = shared.engine.users_of(name).await.map_err(engine_failure)?;
-        if is_home_of(shared, name) || !users.is_empty() {
+        let users = machine
+            .engine
+            .users_of(name)
+            .await
+            .map_err(engine_failure)?;
+        if is_home_of(machine, name) || !users.is_empty() {
             return Err(CopyFailure::lasting(format!(
                 "{me} has a volume {name} that is in use"
             )));
@@ -128,8 +134,12 @@ fn set_aside(volume: &LocalVolume) -> io::Result<PathBuf> {
 }
 
 /// Whether the cluster knows a volume of this node as the data of a slot, also of a removed one.
-fn is_home_of(shared: &Shared, volume: &str) -> bool {
-    let (data, me, name) = (shared.data.borrow().clone(), shared.me(), shared.own_name());
+fn is_home_of(machine: &Machine, volume: &str) -> bool {
+    let (data, me, name) = (
+        machine.data.borrow().clone(),
+        machine.me(),
+        machine.own_name(),
+    );
     data.volumes.iter().any(|one| {
         one.node == me
             && name_on_engine(&one.name, &one.service, &one.slot.to_string(), &name) == volume
@@ -153,35 +163,35 @@ async fn until<F: Future<Output = bool>>(
 
 /// Leaves an app to Docker Compose. Returns notes for users.
 pub(super) async fn give_back(
-    shared: &Shared,
+    machine: &Machine,
     app: &str,
     services: &[LeavingService],
     volumes: &[(String, Option<String>)],
 ) -> Result<Vec<String>, CopyFailure> {
-    let (me, mut notes) = (shared.own_name(), Vec::new());
-    let engine_failure = |refusal| shared.engine_failure(refusal);
+    let (me, mut notes) = (machine.own_name(), Vec::new());
+    let engine_failure = |refusal| machine.engine_failure(refusal);
     until(format!("{me} still has tasks of {app}"), || async move {
-        let view = shared.view.borrow().clone();
+        let view = machine.view.borrow().clone();
         view.services
             .values()
             .all(|one| one.spec.stack() != Some(app))
-            && matches!(shared.engine.has_containers_of(app).await, Ok(false))
+            && matches!(machine.engine.has_containers_of(app).await, Ok(false))
     })
     .await?;
-    let is_running = shared
+    let is_running = machine
         .engine
         .runs_under_compose(app)
         .await
         .map_err(engine_failure)?;
     let mut anchors = Vec::new();
-    let volumes = &[volumes, &arrived_folders(shared, app, volumes).await?].concat();
+    let volumes = &[volumes, &arrived_folders(machine, app, volumes).await?].concat();
     before_updates::keep(
-        shared,
+        machine,
         &Vec::from_iter(volumes.iter().map(|(name, _)| name)),
     );
     for (name, path) in volumes {
         // Volumes with a driver's options have no data of their own.
-        let found = match shared.engine.volume(name).await {
+        let found = match machine.engine.volume(name).await {
             Err(refusal) if refusal.status == 400 => None,
             found => found.map_err(engine_failure)?,
         };
@@ -199,7 +209,7 @@ pub(super) async fn give_back(
         }
         anchors.extend(folder.as_ref().map(|_| name));
         let replaced = files::blocking(move || found.give_back(folder.as_deref())).await;
-        let replaced = replaced.map_err(|error| shared.file_failure(name, &error))?;
+        let replaced = replaced.map_err(|error| machine.file_failure(name, &error))?;
         notes.extend(
             replaced
                 .as_deref()
@@ -211,36 +221,36 @@ pub(super) async fn give_back(
         let mut service = service.clone();
         // `name_image` has given the version this name, unless the file has a digest.
         if ImageName::of(&service.image).digest.is_some()
-            && let Some(engine) = shared.engine.images()
+            && let Some(engine) = machine.engine.images()
             && let Ok(Some(found)) = engine.image(&service.image).await
         {
             service.image = found.name;
         }
-        shared
+        machine
             .engine
             .give_back(app, &service)
             .await
             .map_err(engine_failure)?;
     }
     for name in anchors {
-        shared
+        machine
             .engine
             .remove_volume(name)
             .await
             .map_err(engine_failure)?;
     }
-    forget(shared, volumes).await.map(|()| notes)
+    forget(machine, volumes).await.map(|()| notes)
 }
 
 /// The volumes for folders of an app that this list lacks. After an interruption, only this machine may know that their data has arrived.
 async fn arrived_folders(
-    shared: &Shared,
+    machine: &Machine,
     app: &str,
     known: &[(String, Option<String>)],
 ) -> Result<Vec<(String, Option<String>)>, CopyFailure> {
     let of_app = format!("{}={app}", ServiceSpec::STACK_LABEL);
-    let own = shared.engine.volumes(Some(("label", &of_app))).await;
-    let own = own.map_err(|refusal| shared.engine_failure(refusal))?;
+    let own = machine.engine.volumes(Some(("label", &of_app))).await;
+    let own = own.map_err(|refusal| machine.engine_failure(refusal))?;
     let further = own.into_iter().filter(|one| {
         one.labels.contains_key(Folder::PATH_LABEL)
             && known.iter().all(|(name, _)| *name != one.name)
@@ -250,16 +260,19 @@ async fn arrived_folders(
 }
 
 /// Has the cluster forget these volumes of this node, one at a time, because volumes share the entry of their slot.
-async fn forget(shared: &Shared, volumes: &[(String, Option<String>)]) -> Result<(), CopyFailure> {
-    let me = shared.own_name();
-    for (name, _) in volumes.iter().filter(|(name, _)| is_home_of(shared, name)) {
-        (shared.order)(Order::ForgetVolume {
-            node: shared.me(),
+async fn forget(
+    machine: &Machine,
+    volumes: &[(String, Option<String>)],
+) -> Result<(), CopyFailure> {
+    let me = machine.own_name();
+    for (name, _) in volumes.iter().filter(|(name, _)| is_home_of(machine, name)) {
+        (machine.order)(Order::ForgetVolume {
+            node: machine.me(),
             volume: name.clone(),
         });
         until(
             format!("the cluster does not forget volume {name} on {me}"),
-            || async move { !is_home_of(shared, name) },
+            || async move { !is_home_of(machine, name) },
         )
         .await?;
     }

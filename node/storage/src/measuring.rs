@@ -14,14 +14,15 @@ use shoal_scheduler::{
 };
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::{Shared, files};
+use crate::{drills::Drills, files, standbys::Standbys};
 
 /// The pause after a task has started or ended. Each further one is longer by this, up to a limit.
 const PACE: Duration = Duration::from_secs(3);
 const PACES_MAX: u32 = 10;
 
-pub(crate) async fn run(shared: &Shared) {
-    let (mut views, mut before, mut paces) = (shared.view.clone(), Vec::new(), 0);
+pub(crate) async fn run(drills: &Drills) {
+    let machine = &*drills.machine;
+    let (mut views, mut before, mut paces) = (machine.view.clone(), Vec::new(), 0);
     let mut system = u64::MAX;
     while views
         .wait_for(|view| view.services.values().any(|one| is_measured(&one.spec)))
@@ -32,32 +33,32 @@ pub(crate) async fn run(shared: &Shared) {
         paces = most;
         for _ in 0..most {
             sleep(PACE).await;
-            let now = processes(&shared.view.borrow());
+            let now = processes(&machine.view.borrow());
             if now != before {
                 (before, paces) = (now, 0);
                 break;
             }
         }
-        let was_busy = has_passing_use(shared);
-        if let Some(mut sample) = sample(shared, before.clone()).await {
-            if was_busy || has_passing_use(shared) || processes(&shared.view.borrow()) != before {
+        let was_busy = has_passing_use(drills);
+        if let Some(mut sample) = sample(&drills.standbys, before.clone()).await {
+            if was_busy || has_passing_use(drills) || processes(&machine.view.borrow()) != before {
                 sample.system = sample.system.min(system);
             }
             system = sample.system;
-            shared.tell(Finding::Measured(sample)).await;
+            machine.tell(Finding::Measured(sample)).await;
         }
     }
 }
 
 /// Whether memory is used that must not count as that of other programs. A task that starts has its footprint already, and a drill
 /// ends as soon as a machine fails.
-fn has_passing_use(shared: &Shared) -> bool {
-    let view = shared.view.borrow().clone();
+fn has_passing_use(drills: &Drills) -> bool {
+    let view = drills.machine.view.borrow().clone();
     let mut own = view
         .tasks
         .values()
         .filter(|task| task.node == view.this_node);
-    own.any(|task| task.report.state == TaskState::Starting) || shared.drilling.is_under_way()
+    own.any(|task| task.report.state == TaskState::Starting) || drills.is_under_way()
 }
 
 /// The cache that ZFS gives back under pressure. The kernel does not count it as available.
@@ -95,17 +96,17 @@ fn processes(view: &ClusterView) -> Vec<(ServiceId, i32)> {
         .collect()
 }
 
-async fn sample(shared: &Shared, tasks: Vec<(ServiceId, i32)>) -> Option<Sample> {
-    let volumes = shared.engine_folder().await;
+async fn sample(standbys: &Standbys, tasks: Vec<(ServiceId, i32)>) -> Option<Sample> {
+    let volumes = standbys.machine.engine_folder().await;
     let reading = spawn_blocking(move || {
         let mut sample = read_memory(&tasks);
         sample.disk = volumes.and_then(|folder| files::free_bytes(&folder).ok());
         sample
     });
     let mut sample = reading.await.ok()?;
-    let copied = shared.overview.borrow().copied.clone();
+    let copied = standbys.machine.overview.borrow().copied.clone();
     for data in copied {
-        if let Some(bytes) = shared.copied_bytes(&data.name) {
+        if let Some(bytes) = standbys.copied_bytes(&data.name) {
             sample
                 .data
                 .extend(data.services.iter().map(|id| (*id, bytes)));

@@ -13,7 +13,11 @@ use shoal_host::file_system;
 use shoal_runtime::docker::copy_files;
 use shoal_scheduler::volume::CopyFailure;
 
-use crate::{Shared, files, locating, store::REPLICAS};
+use crate::{
+    files,
+    machine::{Machine, locating},
+    store::REPLICAS,
+};
 
 /// The folder with standbys in the engine's folder, from where a rename leads into a volume.
 pub(crate) const STANDBYS_IN_ENGINE: &str = "shoal-standbys";
@@ -109,18 +113,18 @@ fn fill(source: Option<&Path>, target: &Path, unfinished: &Path) -> io::Result<(
 }
 
 /// Fails while that disk is missing.
-pub(crate) fn check(shared: &Shared) -> Result<(), CopyFailure> {
+pub(crate) fn check(machine: &Machine) -> Result<(), CopyFailure> {
     let mut targets = NAMES
         .iter()
-        .map(|name| shared.data_dir.join(name))
+        .map(|name| machine.data_dir.join(name))
         .filter(|link| !link.exists())
         .flat_map(fs::read_link);
     targets.next().map_or(Ok(()), |target| {
         Err(CopyFailure::lasting(format!(
             "on {}, {} is missing: mount its disk. If that is lost, delete the links to it in {}",
-            shared.own_name(),
+            machine.own_name(),
             target.display(),
-            shared.data_dir.display()
+            machine.data_dir.display()
         )))
     })
 }

@@ -8,11 +8,11 @@ use shoal_scheduler::{
     volume::CopyFailure,
 };
 
-use super::{Shared, survey::PARTIAL_LABEL};
+use crate::{machine::Machine, survey::PARTIAL_LABEL};
 
 /// The specs of all services, and those to which a rollback would return.
-fn specs(shared: &Shared) -> Vec<ServiceSpec> {
-    let view = shared.view.borrow().clone();
+fn specs(machine: &Machine) -> Vec<ServiceSpec> {
+    let view = machine.view.borrow().clone();
     let texts = view
         .services
         .values()
@@ -22,18 +22,18 @@ fn specs(shared: &Shared) -> Vec<ServiceSpec> {
         .collect()
 }
 
-pub(super) async fn pin_volumes(shared: &Shared) -> Result<(), CopyFailure> {
-    let (specs, data, me) = (specs(shared), shared.data.borrow().clone(), shared.me());
+pub(super) async fn pin_volumes(machine: &Machine) -> Result<(), CopyFailure> {
+    let (specs, data, me) = (specs(machine), machine.data.borrow().clone(), machine.me());
     let matches = |source: &str, name: &str| {
         source
             .split_once("{{")
             .map_or(source == name, |(start, _)| name.starts_with(start))
     };
-    let volumes = shared
+    let volumes = machine
         .engine
         .volumes(Some(("dangling", "true")))
         .await
-        .map_err(|refusal| shared.engine_failure(refusal))?;
+        .map_err(|refusal| machine.engine_failure(refusal))?;
     let needed = volumes.into_iter().filter(|volume| {
         let is_home = data
             .volumes
@@ -53,15 +53,15 @@ pub(super) async fn pin_volumes(shared: &Shared) -> Result<(), CopyFailure> {
                 .any(|label| volume.labels.contains_key(*label))
     });
     let names = Vec::from_iter(needed.map(|volume| volume.name));
-    shared
+    machine
         .engine
         .pin_volumes(&names)
         .await
-        .map_err(|refusal| shared.engine_failure(refusal))
+        .map_err(|refusal| machine.engine_failure(refusal))
 }
 
-pub(super) async fn pin_images(shared: &Shared) -> Result<(), CopyFailure> {
-    let containers = specs(shared)
+pub(super) async fn pin_images(machine: &Machine) -> Result<(), CopyFailure> {
+    let containers = specs(machine)
         .into_iter()
         .map(|spec| spec.task_template.container_spec);
     for image in BTreeSet::from_iter(
@@ -69,11 +69,11 @@ pub(super) async fn pin_images(shared: &Shared) -> Result<(), CopyFailure> {
             .filter(|one| !one.is_process())
             .map(|one| one.image),
     ) {
-        shared
+        machine
             .engine
             .pin_image(&image)
             .await
-            .map_err(|refusal| shared.engine_failure(refusal))?;
+            .map_err(|refusal| machine.engine_failure(refusal))?;
     }
     Ok(())
 }

@@ -12,10 +12,10 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    Shared,
     backups::volumes,
     care::Care,
-    copies::taking::next_copies,
+    copies::{Copying, taking::next_copies},
+    machine::Machine,
     snapshots::{before_updates, keeping, pausing::ReservedVolumes},
     standbys::history,
     wire::{self, Request, Wanted},
@@ -36,11 +36,11 @@ struct Part {
 }
 
 /// `zone`: see `DataJob::CreateSnapshots`.
-fn parts(shared: &Shared, zone: Option<&str>) -> Vec<Part> {
-    let data = shared.data.borrow().clone();
+fn parts(machine: &Machine, zone: Option<&str>) -> Vec<Part> {
+    let data = machine.data.borrow().clone();
     let (view, overview) = (
-        shared.view.borrow().clone(),
-        shared.overview.borrow().clone(),
+        machine.view.borrow().clone(),
+        machine.overview.borrow().clone(),
     );
     let mut all = Vec::<Part>::new();
     for (home, part, care) in volumes::parts(&view, &data, &mut Vec::new()) {
@@ -52,7 +52,7 @@ fn parts(shared: &Shared, zone: Option<&str>) -> Vec<Part> {
         };
         let is_wanted = match first.spec.is_per_zone() {
             true => view.zone_of(home) == zone.unwrap_or(view.zone_of(view.this_node)),
-            false => zone.is_none() && shared.calls.is_manager(home),
+            false => zone.is_none() && machine.calls.is_manager(home),
         };
         if !is_wanted {
             continue;
@@ -94,12 +94,13 @@ fn parts(shared: &Shared, zone: Option<&str>) -> Vec<Part> {
 
 /// Makes the snapshots of all data of these services, from one moment.
 pub(crate) async fn create(
-    shared: &Shared,
+    copying: &Copying,
     services: &[String],
     purpose: Purpose,
     zone: Option<&str>,
 ) -> Result<Vec<MadeSnapshot>, CopyFailure> {
-    let mut parts = parts(shared, zone);
+    let machine = &*copying.machine;
+    let mut parts = parts(machine, zone);
     parts.retain(|part| part.services.iter().any(|name| services.contains(name)));
     for Part {
         slot, home, state, ..
@@ -111,7 +112,7 @@ pub(crate) async fn create(
         {
             return Err(CopyFailure::lasting(format!("{slot}: {words}")));
         }
-        if shared
+        if machine
             .view
             .borrow()
             .nodes
@@ -120,43 +121,46 @@ pub(crate) async fn create(
         {
             return Err(CopyFailure::lasting(format!(
                 "the data of {slot} is on {}, which is down or can't be reached",
-                shared.name_of(*home)
+                machine.name_of(*home)
             )));
         }
     }
     if zone.is_some() && !parts.is_empty() {
-        shared.create_key(zone).await?;
+        copying.snapshots.create_key(zone).await?;
     }
-    let making = shared
-        .meetings
-        .hold(shared.me().to_string(), parts.len(), |index, seat| {
-            let (home, wanted) = (
-                parts[index].home,
-                Wanted {
-                    slot: parts[index].slot.clone(),
-                    purpose,
-                    seat,
-                },
-            );
-            async move {
-                match home == shared.me() {
-                    true => create_here(shared, wanted).await,
-                    false => wire::ask(shared, home, &Request::Snapshot(wanted)).await,
+    let making =
+        copying
+            .snapshots
+            .meetings
+            .hold(machine.me().to_string(), parts.len(), |index, seat| {
+                let (home, wanted) = (
+                    parts[index].home,
+                    Wanted {
+                        slot: parts[index].slot.clone(),
+                        purpose,
+                        seat,
+                    },
+                );
+                async move {
+                    match home == machine.me() {
+                        true => create_here(copying, wanted).await,
+                        false => wire::ask(machine, home, &Request::Snapshot(wanted)).await,
+                    }
                 }
-            }
-        });
+            });
     making.await.into_iter().collect()
 }
 
 pub(crate) async fn create_here(
-    shared: &Shared,
+    copying: &Copying,
     wanted: Wanted,
 ) -> Result<MadeSnapshot, CopyFailure> {
+    let machine = &*copying.machine;
     let slot = wanted.slot.clone();
     let (service, _) = slot.rsplit_once('.').unwrap_or_default();
-    let own = parts(shared, None)
+    let own = parts(machine, None)
         .into_iter()
-        .filter(|part| part.home == shared.me());
+        .filter(|part| part.home == machine.me());
     let part = own
         .filter(|part| part.slot == slot || part.services.iter().any(|one| one == service))
         .min_by_key(|part| part.slot != slot);
@@ -167,7 +171,7 @@ pub(crate) async fn create_here(
 
     if part.state.is_some()
         && let Some(results) =
-            next_copies(shared, &slot, Some(wanted.purpose), wanted.seat.clone()).await
+            next_copies(copying, &slot, Some(wanted.purpose), wanted.seat.clone()).await
     {
         let results = Vec::from_iter(results.into_iter().map(|(_, result)| result));
         let ids = Vec::from_iter(
@@ -190,14 +194,14 @@ pub(crate) async fn create_here(
             _ => {}
         }
     }
-    let name = format!("{}/{slot}", shared.current_key(&slot).await?);
-    let mut subject = ReservedVolumes::reserve(shared, &part.volumes, WAIT_MAX).await?;
+    let name = format!("{}/{slot}", copying.snapshots.current_key(&slot).await?);
+    let mut subject = ReservedVolumes::reserve(&copying.snapshots, &part.volumes, WAIT_MAX).await?;
     subject.seat = wanted.seat;
     let (mut care, is_stopped) = (
         part.care,
         part.services
             .iter()
-            .any(|one| shared.is_stopped_for_snapshot(one)),
+            .any(|one| machine.is_stopped_for_snapshot(one)),
     );
     let is_unasked = wanted.purpose == Purpose::Update && part.state.is_none();
     if is_unasked && !is_stopped {
@@ -212,7 +216,7 @@ pub(crate) async fn create_here(
     let ids = vec![captured?];
     if !is_stopped {
         // If this fails, old snapshots stay until the next time.
-        let _ = keeping::tidy(shared, &name, &ids, false).await;
+        let _ = keeping::tidy(&copying.snapshots, &name, &ids, false).await;
     }
     Ok(MadeSnapshot {
         slot,
@@ -223,23 +227,32 @@ pub(crate) async fn create_here(
 
 /// Does most of the work for the snapshots of this node's data while the services still run. An error means that these
 /// snapshots would fail.
-pub(crate) async fn prepare(shared: &Shared, services: &[String]) -> Result<(), CopyFailure> {
-    let mut parts = parts(shared, None);
+pub(crate) async fn prepare(copying: &Copying, services: &[String]) -> Result<(), CopyFailure> {
+    let mut parts = parts(&copying.machine, None);
     parts.retain(|part| {
-        part.home == shared.me() && part.services.iter().any(|name| services.contains(name))
+        part.home == copying.machine.me()
+            && part.services.iter().any(|name| services.contains(name))
     });
     for part in parts {
-        if let Some(copies) = next_copies(shared, &part.slot, None, None).await {
+        if let Some(copies) = next_copies(copying, &part.slot, None, None).await {
             let made = copies
                 .iter()
                 .filter_map(|(keeper, copy)| Some((*keeper, copy.as_ref().ok()?.as_ref()?)));
             // After a failure, the snapshot only takes longer.
-            join_all(made.map(|(keeper, copy)| history::as_snapshot(shared, keeper, copy, None)))
-                .await;
+            join_all(
+                made.map(|(keeper, copy)| {
+                    history::as_snapshot(&copying.standbys, keeper, copy, None)
+                }),
+            )
+            .await;
             continue;
         }
-        let name = format!("{}/{}", shared.current_key(&part.slot).await?, part.slot);
-        let subject = ReservedVolumes::reserve(shared, &part.volumes, WAIT_MAX).await?;
+        let name = format!(
+            "{}/{}",
+            copying.snapshots.current_key(&part.slot).await?,
+            part.slot
+        );
+        let subject = ReservedVolumes::reserve(&copying.snapshots, &part.volumes, WAIT_MAX).await?;
         subject.admit(&name, false).await?;
         let drafted = subject.draft_at_home(&name).await;
         if part.state.is_none() {

@@ -3,15 +3,15 @@
 use shoal_api_types::{jobs::FullSchedule, protection::schedule_secret};
 use shoal_scheduler::{view::FileView, volume::CopyFailure};
 
-use super::Shared;
+use crate::machine::Machine;
 
 pub(super) fn missing() -> CopyFailure {
     CopyFailure::lasting("the schedule's repository is missing. If its disk is not mounted, mount it. To begin a new repository, set the schedule again".to_owned())
 }
 
 /// The schedule with its secret, if this node can open it.
-pub(super) fn current(shared: &Shared) -> Option<(FileView, FullSchedule)> {
-    let secret = schedule_secret(&shared.view.borrow())?.clone();
-    let schedule = serde_json::from_slice(&shared.vault.open_view(&secret).ok()?).ok()?;
+pub(super) fn current(machine: &Machine) -> Option<(FileView, FullSchedule)> {
+    let secret = schedule_secret(&machine.view.borrow())?.clone();
+    let schedule = serde_json::from_slice(&machine.vault.open_view(&secret).ok()?).ok()?;
     Some((secret, schedule))
 }

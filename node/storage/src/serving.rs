@@ -11,12 +11,12 @@ use shoal_scheduler::volume::CopyFailure;
 use tokio::sync::Semaphore;
 
 use super::{
-    LOCKED, Shared, Storage,
+    LOCKED, Parts, Storage,
     backups::{images, scheduled, secrets, volumes},
     locked,
     maintenance::packages,
     mirrored,
-    receiving::Receiver,
+    moving::receiving::Receiver,
     sharing,
     snapshots::{self, keeping, repairing},
     standbys::{self, history, promoting},
@@ -44,15 +44,15 @@ impl Storage {
         if !wire::is_about_volumes(header) {
             return Some((send, recv));
         }
-        let (shared, request) = (self.0.clone(), Request::of(header));
+        let (parts, request) = (self.0.clone(), Request::of(header));
         let permits = || Arc::new(Semaphore::new(SERVED_MAX));
-        let permits = locked(&shared.served.0)
+        let permits = locked(&parts.served.0)
             .entry(from)
             .or_insert_with(permits)
             .clone();
         let permit = permits.try_acquire_owned();
         let work = async move {
-            let me = shared.own_name();
+            let me = parts.machine.own_name();
             let request = match (request, &permit) {
                 (None, _) => Err(CopyFailure::lasting(format!(
                     "{me} does not know the request: upgrade Shoal there"
@@ -61,7 +61,7 @@ impl Storage {
                     "{me} is busy with other volumes"
                 ))),
                 (Some(Request::Mount { volume }), Ok(_))
-                    if sharing::may_mount(&shared.view.borrow(), from, &volume) =>
+                    if sharing::may_mount(&parts.machine.view.borrow(), from, &volume) =>
                 {
                     Ok(Request::Mount { volume })
                 }
@@ -71,37 +71,35 @@ impl Storage {
                 }
                 (Some(request), Ok(_))
                     if request.is_about_backups()
-                        && shared.is_locked()
-                        && !scheduled::asks_for(&shared, &request) =>
+                        && parts.machine.is_locked()
+                        && !scheduled::asks_for(&parts.machine, &request) =>
                 {
                     Err(CopyFailure::lasting(LOCKED.to_owned()))
                 }
                 (Some(request), Ok(_))
-                    if crate::zones::allows(&shared.view.borrow(), from, &request) =>
+                    if crate::zones::allows(&parts.machine.view.borrow(), from, &request) =>
                 {
                     Ok(request)
                 }
-                (Some(request), Ok(_)) => shared.check_sender(from).map(|()| request),
+                (Some(request), Ok(_)) => parts.machine.check_sender(from).map(|()| request),
             };
-            serve(&shared, from, request, send, recv).await;
+            serve(&parts, from, request, send, recv).await;
         };
-        self.0
-            .threads
-            .spawn(self.0.stop.clone().run_until_cancelled_owned(work));
+        self.0.machine.spawn(work);
         None
     }
 }
 
 /// Serves a request, or tells its sender why it is refused.
 async fn serve(
-    shared: &Arc<Shared>,
+    parts: &Arc<Parts>,
     from: NodeId,
     request: Result<Request, CopyFailure>,
     mut send: SendStream,
     mut recv: RecvStream,
 ) {
     if let Ok(Request::Round(offer)) = request {
-        return standbys::serving::serve(shared, from, offer, send, recv).await;
+        return standbys::serving::serve(&parts.standbys, from, offer, send, recv).await;
     }
     let (gone, send) = (send.stopped(), &mut send);
     // Never cancel `Place`, which cleans up after its answer, or `Tidy`, which would leave a lock of restic.
@@ -115,7 +113,7 @@ async fn serve(
     let work = async {
         match request {
             Err(failure) => wire::answer(send, &Err::<(), _>(failure)).await,
-            Ok(request) => dispatch(shared, from, request, send, &mut recv).await,
+            Ok(request) => dispatch(parts, from, request, send, &mut recv).await,
         }
     };
     tokio::select! {
@@ -125,7 +123,7 @@ async fn serve(
 }
 
 async fn dispatch(
-    shared: &Arc<Shared>,
+    parts: &Arc<Parts>,
     from: NodeId,
     request: Request,
     send: &mut SendStream,
@@ -138,7 +136,7 @@ async fn dispatch(
         | Request::Promote { .. }
         | Request::Survey { .. }
         | Request::Estimate { .. }
-        | Request::Discard => serve_move(shared, from, request, send, recv).await,
+        | Request::Discard => serve_move(parts, from, request, send, recv).await,
         Request::Kept { .. }
         | Request::Tidy { .. }
         | Request::Damaged { .. }
@@ -147,19 +145,27 @@ async fn dispatch(
         | Request::MakeRound { .. }
         | Request::PassOn { .. }
         | Request::Archive { .. }
-        | Request::BackUpStandby { .. } => serve_copies(shared, from, request, send).await,
+        | Request::BackUpStandby { .. } => serve_copies(parts, from, request, send).await,
         Request::Rest {
             folder,
             authorization,
             rate,
-        } => snapshots::serve(shared, &folder, &authorization, rate, send, recv).await,
-        Request::Mount { volume } => sharing::serve(shared, from, &volume, send, recv).await,
-        Request::ShowFolder { volume } => {
-            crate::folders::showing::serve(shared, from, &volume, send, recv).await
+        } => snapshots::serve(&parts.machine, &folder, &authorization, rate, send, recv).await,
+        Request::Mount { volume } => {
+            sharing::serve(&parts.machine, from, &volume, send, recv).await
         }
-        Request::Mirror { image } => mirrored::carrying::serve(shared, &image, send, recv).await,
+        Request::ShowFolder { volume } => {
+            crate::folders::showing::serve(&parts.machine, from, &volume, send, recv).await
+        }
+        Request::Mirror { image } => {
+            mirrored::carrying::serve(&parts.snapshots, &image, send, recv).await
+        }
         Request::FitsMirror { size } => {
-            wire::answer(send, &mirrored::fitness::check_here(shared, size).await).await
+            wire::answer(
+                send,
+                &mirrored::fitness::check_here(&parts.machine, size).await,
+            )
+            .await
         }
         Request::BackUp {
             repository,
@@ -170,15 +176,16 @@ async fn dispatch(
         } => {
             wire::answer(
                 send,
-                &volumes::back_up_here(shared, &repository, &names, &care, tag, seat).await,
+                &volumes::back_up_here(&parts.snapshots, &repository, &names, &care, tag, seat)
+                    .await,
             )
             .await
         }
         Request::OpenSecret { secret } => {
-            wire::answer(send, &secrets::open_here(shared, secret)).await
+            wire::answer(send, &secrets::open_here(&parts.machine, secret)).await
         }
         Request::SealSecret { secret } => {
-            wire::answer(send, &secrets::seal_here(shared, secret)).await
+            wire::answer(send, &secrets::seal_here(&parts.machine, secret)).await
         }
         Request::BackUpImage {
             repository,
@@ -187,29 +194,31 @@ async fn dispatch(
         } => {
             wire::answer(
                 send,
-                &images::back_up_here(shared, &repository, &image, &tag).await,
+                &images::back_up_here(&parts.machine, &repository, &image, &tag).await,
             )
             .await
         }
         Request::HasEnded { run } => {
             wire::answer(send, &Ok(snapshots::locks::has_ended_here(run).await)).await
         }
-        Request::CreateKey => wire::answer(send, &shared.create_key(None).await).await,
-        Request::Job(job) => wire::answer(send, &super::doing_jobs::run(job, shared).await).await,
+        Request::CreateKey => wire::answer(send, &parts.snapshots.create_key(None).await).await,
+        Request::Job(job) => wire::answer(send, &super::doing_jobs::run(job, parts).await).await,
         Request::DataJob(job) => {
-            wire::answer(send, &super::doing_jobs::run_data_job(job, shared).await).await
+            wire::answer(send, &super::doing_jobs::run_data_job(job, parts).await).await
         }
         Request::Snapshot(wanted) => {
             wire::answer(
                 send,
-                &crate::requested_snapshots::create_here(shared, wanted).await,
+                &crate::requested_snapshots::create_here(&parts.copying, wanted).await,
             )
             .await
         }
         Request::Meet { seat, stage } => {
-            wire::answer(send, &shared.meetings.attend(&seat, stage).await).await
+            wire::answer(send, &parts.snapshots.meetings.attend(&seat, stage).await).await
         }
-        Request::Package { hash, offset } => packages::serve(shared, &hash, offset, send).await,
+        Request::Package { hash, offset } => {
+            packages::serve(&parts.machine, &hash, offset, send).await
+        }
         Request::Round(_) => {}
     }
 }
@@ -219,24 +228,29 @@ fn names(volumes: &[Offered]) -> BTreeSet<&str> {
 }
 
 async fn serve_move(
-    shared: &Arc<Shared>,
+    parts: &Arc<Parts>,
     from: NodeId,
     request: Request,
     send: &mut SendStream,
     recv: &mut RecvStream,
 ) {
-    let receiver = Receiver { shared, from };
+    let receiver = Receiver {
+        moving: &parts.moving,
+        from,
+    };
     match request {
         Request::Offer { volumes, services } => {
             let work =
                 async { wire::answer(send, &receiver.get_ready(&volumes, &services).await).await };
-            shared
+            parts
+                .moving
                 .turns
                 .replace_earlier(from, names(&volumes), work)
                 .await;
         }
         Request::Write { volume } => {
-            shared
+            parts
+                .moving
                 .turns
                 .replace_earlier(
                     from,
@@ -253,7 +267,8 @@ async fn serve_move(
                     receiver.clean_up(&volumes).await;
                 }
             };
-            shared
+            parts
+                .moving
                 .turns
                 .replace_earlier(from, names(&volumes), work)
                 .await;
@@ -269,9 +284,11 @@ async fn serve_move(
             )
             .await
         }
-        Request::Survey { names } => wire::answer(send, &survey::here(shared, &names).await).await,
+        Request::Survey { names } => {
+            wire::answer(send, &survey::here(&parts.machine, &names).await).await
+        }
         Request::Estimate { names, to } => {
-            wire::answer(send, &survey::estimate(shared, &names, &to).await).await
+            wire::answer(send, &survey::estimate(&parts.machine, &names, &to).await).await
         }
         Request::Discard => {
             // After an error, the answer fails, too.
@@ -282,10 +299,14 @@ async fn serve_move(
     }
 }
 
-async fn serve_copies(shared: &Arc<Shared>, from: NodeId, request: Request, send: &mut SendStream) {
+async fn serve_copies(parts: &Arc<Parts>, from: NodeId, request: Request, send: &mut SendStream) {
     match request {
         Request::Kept { repository } => {
-            wire::answer(send, &repairing::get_ready(shared, &repository).await).await
+            wire::answer(
+                send,
+                &repairing::get_ready(&parts.machine, &repository).await,
+            )
+            .await
         }
         Request::Tidy {
             repository,
@@ -294,12 +315,12 @@ async fn serve_copies(shared: &Arc<Shared>, from: NodeId, request: Request, send
         } => {
             wire::answer(
                 send,
-                &keeping::tidy(shared, &repository, &needed, is_full).await,
+                &keeping::tidy(&parts.snapshots, &repository, &needed, is_full).await,
             )
             .await
         }
         Request::Damaged { repository } => {
-            shared.mark_damaged(&repository);
+            parts.machine.mark_damaged(&repository);
             wire::answer(send, &Ok(())).await
         }
         Request::Repaired {
@@ -308,38 +329,42 @@ async fn serve_copies(shared: &Arc<Shared>, from: NodeId, request: Request, send
         } => {
             wire::answer(
                 send,
-                &repairing::finish(shared, &repository, &snapshot).await,
+                &repairing::finish(&parts.machine, &repository, &snapshot).await,
             )
             .await
         }
         Request::Origin { slot } => {
-            wire::answer(send, &Ok(standbys::origin::noted(shared, &slot))).await
+            wire::answer(send, &Ok(standbys::origin::noted(&parts.machine, &slot))).await
         }
         Request::MakeRound { slot } => {
             wire::answer(
                 send,
-                &Ok(crate::copies::taking::next_copies(shared, &slot, None, None).await),
+                &Ok(crate::copies::taking::next_copies(&parts.copying, &slot, None, None).await),
             )
             .await
         }
         Request::PassOn { copy } => {
-            wire::answer(send, &promoting::pass_on(shared, from, &copy).await).await
+            wire::answer(
+                send,
+                &promoting::pass_on(&parts.standbys, from, &copy).await,
+            )
+            .await
         }
         Request::Archive { copy, purpose } => {
             wire::answer(
                 send,
-                &history::as_snapshot(shared, shared.me(), &copy, purpose).await,
+                &history::as_snapshot(&parts.standbys, parts.machine.me(), &copy, purpose).await,
             )
             .await
         }
         Request::BackUpStandby {
             copy,
             repository,
-            parts,
+            parts: volumes,
         } => {
             wire::answer(
                 send,
-                &history::back_up(shared, &copy, &repository, &parts).await,
+                &history::back_up(&parts.standbys, &copy, &repository, &volumes).await,
             )
             .await
         }

@@ -29,8 +29,8 @@ use tokio::{
     time::sleep,
 };
 
-use super::{
-    Shared,
+use crate::{
+    machine::Machine,
     wire::{self, Call, Request},
 };
 
@@ -70,9 +70,9 @@ pub(super) fn may_mount(view: &ClusterView, worker: NodeId, volume: &str) -> boo
 }
 
 /// Connects the mount of a node to the server of a volume on this machine.
-async fn connect(shared: &Shared, from: NodeId, volume: &str) -> io::Result<UnixStream> {
-    let server = server_of(&shared.view.borrow(), volume);
-    let pid = server.and_then(|(node, pid)| pid.filter(|_| node == shared.me()));
+async fn connect(machine: &Machine, from: NodeId, volume: &str) -> io::Result<UnixStream> {
+    let server = server_of(&machine.view.borrow(), volume);
+    let pid = server.and_then(|(node, pid)| pid.filter(|_| node == machine.me()));
     let path = format!(
         "/proc/{}/cwd/{}",
         pid.ok_or(io::ErrorKind::NotFound)?,
@@ -91,13 +91,13 @@ async fn connect(shared: &Shared, from: NodeId, volume: &str) -> io::Result<Unix
 
 /// Connects another node's mount to the server on this machine.
 pub(super) async fn serve(
-    shared: &Shared,
+    machine: &Machine,
     from: NodeId,
     volume: &str,
     send: &mut SendStream,
     recv: &mut RecvStream,
 ) {
-    let server = connect(shared, from, volume).await;
+    let server = connect(machine, from, volume).await;
     let answer = server.as_ref().map(drop);
     let answer = answer
         .map_err(|error| CopyFailure::interruption(format!("the server does not answer: {error}")));
@@ -106,7 +106,7 @@ pub(super) async fn serve(
         return;
     };
     let is_refused = async {
-        let mut view = shared.view.clone();
+        let mut view = machine.view.clone();
         let is_manager =
             |view: &ClusterView| view.nodes.get(&from).is_some_and(|node| !node.is_demoted);
         let _ = view
@@ -123,13 +123,13 @@ pub(super) async fn serve(
 }
 
 /// Connects a mount of this machine to its server. If that fails, the mount's link tries again.
-async fn forward(shared: &Shared, link: UnixStream) -> Option<()> {
+async fn forward(machine: &Machine, link: UnixStream) -> Option<()> {
     let (mut link, mut line) = (BufReader::new(link), String::new());
     (&mut link).take(256).read_line(&mut line).await.ok()?;
     let volume = line.trim_end();
-    let (node, _) = server_of(&shared.view.borrow(), volume)?;
-    if node == shared.me() {
-        let mut server = connect(shared, node, volume).await.ok()?;
+    let (node, _) = server_of(&machine.view.borrow(), volume)?;
+    if node == machine.me() {
+        let mut server = connect(machine, node, volume).await.ok()?;
         return copy_bidirectional_with_sizes(&mut link, &mut server, BUFFER_BYTES, BUFFER_BYTES)
             .await
             .ok()
@@ -139,14 +139,14 @@ async fn forward(shared: &Shared, link: UnixStream) -> Option<()> {
         let request = Request::Mount {
             volume: volume.to_owned(),
         };
-        let mut call = Call::open(shared, node, &request).await.ok()?;
+        let mut call = Call::open(machine, node, &request).await.ok()?;
         call.answer::<()>().await.ok()?;
         let mut stream = join(call.recv, call.send);
         copy_bidirectional_with_sizes(&mut link, &mut stream, BUFFER_BYTES, BUFFER_BYTES)
             .await
             .ok()
     };
-    let mut view = shared.view.clone();
+    let mut view = machine.view.clone();
     let is_gone = view.wait_for(|view| {
         view.nodes
             .get(&node)
@@ -159,11 +159,11 @@ async fn forward(shared: &Shared, link: UnixStream) -> Option<()> {
 }
 
 /// Serves this machine's mounts, from the moment at which the cluster has a shared volume.
-pub(super) async fn run(shared: Arc<Shared>) {
-    let Some(mounts) = shared.engine.mounts() else {
+pub(super) async fn run(machine: Arc<Machine>) {
+    let Some(mounts) = machine.engine.mounts() else {
         return;
     };
-    let mut view = shared.view.clone();
+    let mut view = machine.view.clone();
     let has_servers = |view: &Arc<ClusterView>| {
         view.services
             .values()
@@ -188,29 +188,29 @@ pub(super) async fn run(shared: Arc<Shared>) {
                 sleep(CHECK_EVERY).await;
                 continue;
             };
-            let (stop, shared) = (shared.stop.clone(), shared.clone());
+            let (stop, machine) = (machine.stop.clone(), machine.clone());
             tokio::spawn(
-                stop.run_until_cancelled_owned(async move { forward(&shared, link).await }),
+                stop.run_until_cancelled_owned(async move { forward(&machine, link).await }),
             );
         }
     };
     let checking = async {
         loop {
             sleep(CHECK_EVERY).await;
-            check(&shared, &mounts).await;
+            check(&machine, &mounts).await;
         }
     };
     tokio::join!(accepting, checking);
 }
 
 /// Removes the mounts that nothing uses, and those whose sshfs has ended.
-async fn check(shared: &Shared, mounts: &Mounts) -> Option<()> {
+async fn check(machine: &Machine, mounts: &Mounts) -> Option<()> {
     let listed = mounts.clone();
     for (volume, runs) in tokio::task::spawn_blocking(move || listed.list())
         .await
         .ok()?
     {
-        let is_wanted = shared
+        let is_wanted = machine
             .view
             .borrow()
             .services
@@ -220,10 +220,10 @@ async fn check(shared: &Shared, mounts: &Mounts) -> Option<()> {
             continue;
         }
         let name = Mounts::name_on_engine(&volume);
-        let users = shared.engine.users_of(&name).await.ok()?;
+        let users = machine.engine.users_of(&name).await.ok()?;
         for user in users.iter().filter(|user| !runs && user.is_task) {
             tracing::warn!(%volume, container = %user.name, "the mount of a shared volume has ended: restarting a task that uses it");
-            shared.engine.crash(&user.name).await.ok()?;
+            machine.engine.crash(&user.name).await.ok()?;
         }
         if runs && !users.is_empty() {
             continue;
@@ -234,7 +234,7 @@ async fn check(shared: &Shared, mounts: &Mounts) -> Option<()> {
             .ok()?;
         if !is_wanted {
             // This fails if another container has used the volume. The engine's volume has no files of its own.
-            let _ = shared.engine.remove_volume(&name).await;
+            let _ = machine.engine.remove_volume(&name).await;
         }
     }
     Some(())

@@ -6,15 +6,17 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use shoal_membership::NodeId;
-use shoal_scheduler::recovery::Holding;
-
-use crate::standbys::replacing;
 use shoal_runtime::docker::{CopyMark, EngineRefusal, LocalVolume};
-use shoal_scheduler::volume::{CopyFailure, SERVICE_LABEL};
+use shoal_scheduler::{
+    recovery::Holding,
+    volume::{CopyFailure, SERVICE_LABEL},
+};
 use tokio::{io::AsyncWriteExt, time::timeout};
 
-use super::{
-    Shared, Storage, files,
+use crate::{
+    Storage, files,
+    machine::Machine,
+    standbys::replacing,
     wire::{self, Call, Request},
 };
 
@@ -64,9 +66,9 @@ impl Storage {
     /// The volumes of services on a node, and those with these names. `None`: the node does not tell them.
     pub async fn volumes_on(&self, node: NodeId, names: Vec<String>) -> Option<Vec<FoundVolume>> {
         let found = async {
-            match node == self.0.me() {
-                true => here(&self.0, &names).await,
-                false => wire::ask(&self.0, node, &Request::Survey { names }).await,
+            match node == self.0.machine.me() {
+                true => here(&self.0.machine, &names).await,
+                false => wire::ask(&self.0.machine, node, &Request::Survey { names }).await,
             }
         };
         timeout(LIST_TIME_MAX, found).await.ok()?.ok()
@@ -81,15 +83,15 @@ impl Storage {
     ) -> Result<Estimate, CopyFailure> {
         let to = to.to_string();
         let estimated = async {
-            match from == self.0.me() {
-                true => estimate(&self.0, &names, &to).await,
-                false => wire::ask(&self.0, from, &Request::Estimate { names, to }).await,
+            match from == self.0.machine.me() {
+                true => estimate(&self.0.machine, &names, &to).await,
+                false => wire::ask(&self.0.machine, from, &Request::Estimate { names, to }).await,
             }
         };
         timeout(ESTIMATE_TIME_MAX, estimated)
             .await
             .unwrap_or_else(|_| {
-                let from = self.0.name_of(from);
+                let from = self.0.machine.name_of(from);
                 Err(CopyFailure::interruption(format!(
                     "{from} needs too long to add up the files and to measure the link"
                 )))
@@ -99,16 +101,16 @@ impl Storage {
 
 /// The volumes with the label of a service, and those with these names: one that is not listed is shown as missing.
 async fn labelled_or_named(
-    shared: &Shared,
+    machine: &Machine,
     names: &[String],
 ) -> Result<Vec<LocalVolume>, EngineRefusal> {
-    let mut volumes = shared
+    let mut volumes = machine
         .engine
         .volumes(Some(("label", SERVICE_LABEL)))
         .await?;
     for name in names {
         if volumes.iter().all(|volume| volume.name != *name) {
-            volumes.extend(shared.engine.volume(name).await?);
+            volumes.extend(machine.engine.volume(name).await?);
         }
     }
     Ok(volumes)
@@ -116,15 +118,15 @@ async fn labelled_or_named(
 
 /// The volumes of services on this machine, and those with these names.
 pub(super) async fn here(
-    shared: &Shared,
+    machine: &Machine,
     names: &[String],
 ) -> Result<Vec<FoundVolume>, CopyFailure> {
-    let volumes = match timeout(ENGINE_TIME_MAX, shared.engine.volumes(None)).await {
+    let volumes = match timeout(ENGINE_TIME_MAX, machine.engine.volumes(None)).await {
         Ok(volumes) => volumes,
         // Older engines hang at the mount of a shared volume whose machine is down.
-        Err(_) => labelled_or_named(shared, names).await,
+        Err(_) => labelled_or_named(machine, names).await,
     };
-    let volumes = volumes.map_err(|refusal| shared.engine_failure(refusal))?;
+    let volumes = volumes.map_err(|refusal| machine.engine_failure(refusal))?;
     let (started, mut found) = (Instant::now(), Vec::new());
     for volume in volumes {
         let (mark, partial) = (CopyMark::of(&volume.data), volume.labels.get(PARTIAL_LABEL));
@@ -160,7 +162,7 @@ pub(super) async fn here(
 
 /// Adds up volumes of this machine, and measures the link to the node with this id.
 pub(super) async fn estimate(
-    shared: &Shared,
+    machine: &Machine,
     names: &[String],
     to: &str,
 ) -> Result<Estimate, CopyFailure> {
@@ -169,16 +171,17 @@ pub(super) async fn estimate(
         .map_err(|_| CopyFailure::lasting("the id of the other node is not valid".to_owned()))?;
     let mut bytes = 0;
     for name in names {
-        let usage = files::usage(&shared.existing(name).await?.contents(), ESTIMATE_TIME_MAX).await;
+        let usage =
+            files::usage(&machine.existing(name).await?.contents(), ESTIMATE_TIME_MAX).await;
         bytes = usage
-            .map_err(|error| shared.file_failure(name, &error))?
+            .map_err(|error| machine.file_failure(name, &error))?
             .bytes
             .saturating_add(bytes);
     }
     // A connection buffers megabytes, which a slow link would carry for minutes. So the amount grows step by step.
     let mut amount: u32 = 64 << 10;
     loop {
-        let mut call = Call::open(shared, to, &Request::Discard).await?;
+        let mut call = Call::open(machine, to, &Request::Discard).await?;
         let started = Instant::now();
         let mut zeros = tokio::io::AsyncReadExt::take(tokio::io::repeat(0), amount.into());
         // After an error, there is no answer.

@@ -17,15 +17,17 @@ use shoal_scheduler::{
 };
 use tokio::time::sleep;
 
-use super::{
-    Shared,
+use crate::{
     copies::shadow,
-    files, repository,
-    reservation::Reservation,
+    files,
+    machine::{Machine, reservation::Reservation},
+    mirrors::Mirrors,
+    repository,
     snapshots::{
         checking::{self, Extent},
         keeping, repairing,
     },
+    standbys::Standbys,
 };
 
 const PACE: Duration = Duration::from_secs(5);
@@ -37,45 +39,46 @@ const IMAGE_AGAIN_AFTER: Duration = Duration::from_secs(60);
 /// The same after a failure. Registries limit the number of requests.
 const FAILED_IMAGE_AGAIN_AFTER: Duration = Duration::from_secs(900);
 
-pub(super) async fn run(shared: &Shared) {
+pub(super) async fn run(standbys: &Standbys) {
+    let machine = &*standbys.machine;
     let checks = async {
         sleep(FIRST_CHECK_AFTER).await;
         loop {
-            check_copies(shared).await;
+            check_copies(machine).await;
             sleep(PACE * 6).await;
         }
     };
     let shadows = async {
         // Earlier versions have kept their shadows here. Mostly, there are none.
-        let earlier = shared.data_dir.join("mirrors");
+        let earlier = machine.data_dir.join("mirrors");
         let _ = files::blocking(move || fs::remove_dir_all(earlier)).await;
         loop {
             sleep(FIRST_CHECK_AFTER).await;
-            delete_shadows(shared).await;
-            crate::standbys::upkeep::remove_unused(shared).await;
-            crate::backups::staging::remove_unused(shared).await;
-            crate::copies::restoring::remove_abandoned(shared).await;
-            crate::snapshots::before_updates::remove_abandoned(shared).await;
+            delete_shadows(machine).await;
+            crate::standbys::upkeep::remove_unused(standbys).await;
+            crate::backups::staging::remove_unused(machine).await;
+            crate::copies::restoring::remove_abandoned(machine).await;
+            crate::snapshots::before_updates::remove_abandoned(machine).await;
         }
     };
     let images = async {
         let mut images = Images::default();
         loop {
             sleep(PACE).await;
-            let view = shared.view.borrow().clone();
-            images.note_volumes(shared, &view).await;
-            images.fetch(shared, &view).await;
+            let view = machine.view.borrow().clone();
+            images.note_volumes(machine, &view).await;
+            images.fetch(&standbys.mirrors, &view).await;
         }
     };
     tokio::join!(checks, shadows, images);
 }
 
 /// Checks the repositories with snapshots on which the cluster counts.
-async fn check_copies(shared: &Shared) {
+async fn check_copies(machine: &Machine) {
     let (names, view, data) = (
-        keeping::names(shared),
-        shared.view.borrow().clone(),
-        shared.data.borrow().clone(),
+        keeping::names(machine),
+        machine.view.borrow().clone(),
+        machine.data.borrow().clone(),
     );
     let snapshots = view
         .copies
@@ -86,7 +89,7 @@ async fn check_copies(shared: &Shared) {
             .filter(|one| one.node == view.this_node)
             .filter_map(|one| data.repositories.get(&one.id)),
     );
-    shared.update_report(|report| {
+    machine.update_report(|report| {
         report
             .copies
             .retain(|name, _| names.contains(name) || needed.contains(name));
@@ -95,14 +98,15 @@ async fn check_copies(shared: &Shared) {
             .retain(|name| data.repositories.values().any(|known| known == name));
     });
     for name in names.iter().filter(|name| needed.contains(name)) {
-        let _turn = shared.budget.background.lock().await;
-        let is_due = shared
+        let _turn = machine.budget.background.lock().await;
+        let is_due = machine
             .report
             .borrow()
             .copies
             .get(name)
             .is_none_or(|check| !check.is_damaged && checking::is_due(check));
-        if is_due && let Err(failure) = repairing::verify(shared, name, Extent::NextPart(256)).await
+        if is_due
+            && let Err(failure) = repairing::verify(machine, name, Extent::NextPart(256)).await
         {
             tracing::warn!(repository = %name, error = %failure.failure.reason, "the check of a copy has failed");
         }
@@ -110,9 +114,9 @@ async fn check_copies(shared: &Shared) {
 }
 
 /// Deletes the shadows of volumes that get no regular snapshots here, and all shadows if the disk is filling up.
-async fn delete_shadows(shared: &Shared) {
-    for name in repository::entries(&shared.shadows_folder()) {
-        let (view, data) = (shared.view.borrow().clone(), shared.data.borrow().clone());
+async fn delete_shadows(machine: &Machine) {
+    for name in repository::entries(&machine.shadows_folder()) {
+        let (view, data) = (machine.view.borrow().clone(), machine.data.borrow().clone());
         let is_copied = data.volumes.iter().any(|one| {
             one.node == view.this_node
                 && one.name == name
@@ -127,14 +131,14 @@ async fn delete_shadows(shared: &Shared) {
                 .iter()
                 .any(|one| {
                     one.name == name
-                        && one.node == shared.own_name()
+                        && one.node == machine.own_name()
                         && (one.copies_wanted > 0 || schedule_secret(&view).is_some())
                 });
-        if !(is_needed && shadow::has_room(&shared.data_dir, 0, 0))
+        if !(is_needed && shadow::has_room(&machine.data_dir, 0, 0))
             && let Ok(_alone) =
-                Reservation::of(shared, std::slice::from_ref(&name), Duration::ZERO).await
+                Reservation::of(machine, std::slice::from_ref(&name), Duration::ZERO).await
         {
-            let folder = shared.shadows_folder().join(&name);
+            let folder = machine.shadows_folder().join(&name);
             if let Err(error) = files::blocking(move || fs::remove_dir_all(folder)).await {
                 tracing::warn!(volume = %name, %error, "can't delete the shadow of a volume");
             }
@@ -152,8 +156,8 @@ struct Images {
 }
 
 impl Images {
-    async fn note_volumes(&mut self, shared: &Shared, view: &ClusterView) {
-        let Some(engine) = shared.engine.images() else {
+    async fn note_volumes(&mut self, machine: &Machine, view: &ClusterView) {
+        let Some(engine) = machine.engine.images() else {
             return;
         };
         let own = view
@@ -177,46 +181,48 @@ impl Images {
             );
             self.volumes.insert(image.clone(), volumes);
         }
-        shared.update_report(|report| report.image_volumes = found);
+        machine.update_report(|report| report.image_volumes = found);
     }
 
-    async fn fetch(&mut self, shared: &Shared, view: &ClusterView) {
+    async fn fetch(&mut self, mirrors: &Mirrors, view: &ClusterView) {
         let (before, mut troubles) = (std::mem::take(&mut self.fetched), BTreeMap::new());
         for service in view.services.values().filter(|service| {
             keeps_image(view, service)
                 || service
                     .spec
                     .mirror()
-                    .is_some_and(|image| shared.mirror(image).is_some())
+                    .is_some_and(|image| mirrors.mirror(image).is_some())
         }) {
             let image = &service.spec.container().image;
             let state = match self.fetched.get(image).or(before.get(image)) {
                 Some(known) if Instant::now() < known.0 => known.clone(),
-                _ => fetch_image(shared, service).await,
+                _ => fetch_image(&mirrors.machine, service).await,
             };
             troubles.extend(state.1.clone().map(|trouble| (service.id, trouble)));
             self.fetched.insert(image.clone(), state);
         }
-        shared.update_report(|report| report.image_troubles = troubles);
+        mirrors
+            .machine
+            .update_report(|report| report.image_troubles = troubles);
     }
 }
 
 /// Fetches an image: its registry may be out of reach when it is needed. Returns when to look again, and what has failed.
-async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Instant, Option<String>) {
+async fn fetch_image(machine: &Machine, service: &ServiceView) -> (Instant, Option<String>) {
     let (image, again) = (
         &service.spec.container().image,
         Instant::now() + IMAGE_AGAIN_AFTER,
     );
-    let Some(engine) = shared.engine.images() else {
+    let Some(engine) = machine.engine.images() else {
         return (again, None);
     };
     if !matches!(engine.image(image).await, Ok(None)) {
         return (again, None);
     }
-    match shared.images.holders_of_build(image).await.as_deref() {
+    match machine.images.holders_of_build(image).await.as_deref() {
         Some([]) => (again, None),
         builders => {
-            let refusal = shared.engine.fetch_image(service.id, image).await.err();
+            let refusal = machine.engine.fetch_image(service.id, image).await.err();
             (
                 if refusal.is_some() && builders.is_none() {
                     Instant::now() + FAILED_IMAGE_AGAIN_AFTER
@@ -226,7 +232,7 @@ async fn fetch_image(shared: &Shared, service: &ServiceView) -> (Instant, Option
                 refusal.map(|refusal| {
                     format!(
                         "{} can't keep a copy of its image: {}",
-                        shared.own_name(),
+                        machine.own_name(),
                         refusal.message
                     )
                 }),

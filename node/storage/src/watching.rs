@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -19,10 +19,10 @@ use tokio::{
 };
 
 use crate::{
-    Shared,
     disks::{self, Defect},
     examining::{Examiner, Usage, fault},
     locked,
+    machine::Machine,
     stop_order::StopOrder,
 };
 
@@ -30,42 +30,54 @@ const PACE: Duration = Duration::from_secs(5);
 /// A disk that takes longer for a few reads counts as unreadable.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// The volumes that a copy could not read, each with the file that has failed.
-#[derive(Default)]
-pub(crate) struct BadFiles(Mutex<BTreeMap<String, PathBuf>>);
-
-pub(crate) async fn run(shared: &Shared) {
-    tokio::join!(watch_disks(shared), watch_writers(shared));
+/// The watch over this machine's disks.
+pub(crate) struct Watching {
+    pub(crate) machine: Arc<Machine>,
+    /// The volumes that a copy could not read, each with the file that has failed.
+    bad_files: Mutex<BTreeMap<String, PathBuf>>,
 }
 
-async fn watch_disks(shared: &Shared) {
+impl Watching {
+    pub(crate) fn new(machine: &Arc<Machine>) -> Self {
+        Self {
+            machine: machine.clone(),
+            bad_files: Default::default(),
+        }
+    }
+}
+
+pub(crate) async fn run(watching: &Watching) {
+    tokio::join!(watch_disks(watching), watch_writers(&watching.machine));
+}
+
+async fn watch_disks(watching: &Watching) {
     let (mut told, mut engine) = (Vec::new(), None);
     let (mut examiner, mut order, mut overview) = (
         Examiner::default(),
         StopOrder::default(),
-        shared.overview.subscribe(),
+        watching.machine.overview.subscribe(),
     );
     loop {
         // A user who has stopped an app may unmount its disk at once.
         let releasing = async {
             while overview.changed().await.is_ok() {
-                let names = copied_here(shared);
+                let names = copied_here(&watching.machine);
                 examiner.retain(|name| names.contains(name));
             }
         };
         let _ = timeout(PACE, releasing).await;
         if engine.is_none() {
-            engine = shared.engine_folder().await;
+            engine = watching.machine.engine_folder().await;
         }
         let mut faults = Vec::new();
-        for (volume, path) in watched(shared, engine.clone()) {
+        for (volume, path) in watched(&watching.machine, engine.clone()) {
             let name = volume.as_ref().map(|one| one.name.clone());
             let bad = name
                 .as_ref()
-                .and_then(|name| locked(&shared.bad_files.0).remove(name));
+                .and_then(|name| locked(&watching.bad_files).remove(name));
             let usage = name
                 .as_ref()
-                .map(|name| usage_of(shared, name))
+                .map(|name| usage_of(&watching.machine, name))
                 .unwrap_or_default();
             let hanging = fault(name.clone(), &path, Defect::Unreadable);
             let mut examining = spawn_blocking(move || {
@@ -87,20 +99,23 @@ async fn watch_disks(shared: &Shared) {
                 Ok(examined) => examined,
                 Err(_) => {
                     told.push(hanging);
-                    shared.tell(Finding::DiskFaults(told.clone())).await;
+                    watching
+                        .machine
+                        .tell(Finding::DiskFaults(told.clone()))
+                        .await;
                     examining.await
                 }
             };
             let (found, bad);
             (examiner, found, bad) = examined.unwrap_or_default();
-            locked(&shared.bad_files.0).extend(name.zip(bad));
+            locked(&watching.bad_files).extend(name.zip(bad));
             faults.extend(found);
         }
 
         let own = [
-            shared.data_dir.clone(),
-            shared.copies_folder(),
-            shared.mirrored_folder(),
+            watching.machine.data_dir.clone(),
+            watching.machine.copies_folder(),
+            watching.machine.mirrored_folder(),
         ];
         order
             .follow(
@@ -117,17 +132,18 @@ async fn watch_disks(shared: &Shared) {
                 tracing::warn!(fault = %fault.words, "a disk of this machine has failed");
             }
             told.clone_from(&faults);
-            shared
+            watching
+                .machine
                 .tell(Finding::Exchanged(examiner.exchanged.clone()))
                 .await;
-            shared.tell(Finding::DiskFaults(faults)).await;
+            watching.machine.tell(Finding::DiskFaults(faults)).await;
         }
     }
 }
 
 /// The names of the volumes with copies whose home is this machine.
-fn copied_here(shared: &Shared) -> BTreeSet<String> {
-    let (me, overview) = (shared.me().to_string(), shared.overview.borrow());
+fn copied_here(machine: &Machine) -> BTreeSet<String> {
+    let (me, overview) = (machine.me().to_string(), machine.overview.borrow());
     // A full image is full on all machines, and its helper reports a failed disk.
     let own = overview
         .copied
@@ -144,8 +160,8 @@ fn runs_here(view: &ClusterView, service: ServiceId) -> bool {
     })
 }
 
-fn usage_of(shared: &Shared, volume: &str) -> Usage {
-    let (view, mut usage) = (shared.view.borrow().clone(), Usage::default());
+fn usage_of(machine: &Machine, volume: &str) -> Usage {
+    let (view, mut usage) = (machine.view.borrow().clone(), Usage::default());
     for service in view.services.values() {
         let spec = &service.spec;
         for mount in spec
@@ -168,39 +184,43 @@ fn usage_of(shared: &Shared, volume: &str) -> Usage {
 }
 
 /// The volumes with copies, and the folders of the agent and the engine.
-fn watched(shared: &Shared, engine: Option<PathBuf>) -> Vec<(Option<LocalVolume>, PathBuf)> {
-    let volumes = copied_here(shared)
+fn watched(machine: &Machine, engine: Option<PathBuf>) -> Vec<(Option<LocalVolume>, PathBuf)> {
+    let volumes = copied_here(machine)
         .into_iter()
-        .filter_map(|name| shared.expected_volume(&name))
+        .filter_map(|name| machine.expected_volume(&name))
         .map(|one| (Some(one.clone()), one.data));
-    let folders = [shared.data_dir.clone()].into_iter().chain(engine);
+    let folders = [machine.data_dir.clone()].into_iter().chain(engine);
     volumes
         .chain(folders.map(|folder| (None, folder)))
         .collect()
 }
 
 /// After a copy has failed with an error of a disk, finds out whether that is the disk with these volumes.
-pub(crate) async fn look_for_bad_files(shared: &Shared, names: Vec<String>) {
-    let volumes = Vec::from_iter(names.iter().filter_map(|name| shared.expected_volume(name)));
+pub(crate) async fn look_for_bad_files(watching: &Watching, names: Vec<String>) {
+    let volumes = Vec::from_iter(
+        names
+            .iter()
+            .filter_map(|name| watching.machine.expected_volume(name)),
+    );
     let found = spawn_blocking(move || {
         volumes
             .into_iter()
             .find_map(|one| disks::bad_file(&one.contents()).map(|file| (one.name, file)))
     });
     let found = found.await.ok().flatten();
-    locked(&shared.bad_files.0).extend(found);
+    locked(&watching.bad_files).extend(found);
 }
 
-async fn watch_writers(shared: &Shared) {
+async fn watch_writers(machine: &Machine) {
     let mut told = BTreeSet::new();
     loop {
         sleep(PACE).await;
-        if let Some(writers) = other_writers(shared)
+        if let Some(writers) = other_writers(machine)
             .await
             .filter(|writers| *writers != told)
         {
             told.clone_from(&writers);
-            shared
+            machine
                 .tell(Finding::OtherWriters(writers.into_iter().collect()))
                 .await;
         }
@@ -208,14 +228,14 @@ async fn watch_writers(shared: &Shared) {
 }
 
 /// Only running tasks count: without one, the other container is the only writer. `None`: the engine does not answer.
-async fn other_writers(shared: &Shared) -> Option<BTreeSet<OtherWriter>> {
-    let view = shared.view.borrow().clone();
-    let (mut volumes, mut found) = (shared.own_volumes(), BTreeSet::new());
+async fn other_writers(machine: &Machine) -> Option<BTreeSet<OtherWriter>> {
+    let view = machine.view.borrow().clone();
+    let (mut volumes, mut found) = (machine.own_volumes(), BTreeSet::new());
     volumes.retain(|(_, service)| runs_here(&view, *service));
     if volumes.is_empty() {
         return Some(found);
     }
-    let mounts = shared.engine.foreign_mounts().await.ok()?;
+    let mounts = machine.engine.foreign_mounts().await.ok()?;
     for (name, service) in volumes.into_iter().filter(|_| !mounts.is_empty()) {
         let folders = view
             .services
@@ -228,7 +248,7 @@ async fn other_writers(shared: &Shared) -> Option<BTreeSet<OtherWriter>> {
                 .map(|folder| PathBuf::from(folder.path)),
         );
         places.extend(
-            shared
+            machine
                 .volume(&name)
                 .await
                 .ok()

@@ -18,8 +18,7 @@ use shoal_scheduler::{
     volume::{CopyFailure, MovedVolume},
 };
 
-use super::{Shared, care::Care};
-use crate::calls;
+use crate::{calls, care::Care, machine::Machine};
 
 /// First byte of the header of a stream about volumes.
 const VOLUMES: u8 = 7;
@@ -255,15 +254,15 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) async fn open(
-        shared: &Shared,
+        machine: &Machine,
         to: NodeId,
         request: &Request,
     ) -> Result<Self, CopyFailure> {
-        let node = shared.name_of(to);
+        let node = machine.name_of(to);
         let mut header = vec![VOLUMES];
         // This can't fail: requests are plain data with string keys.
         header.extend(serde_json::to_vec(request).unwrap_or_default());
-        match shared.calls.open(to, StreamHeader(header)).await {
+        match machine.calls.open(to, StreamHeader(header)).await {
             Ok((mut send, recv)) => {
                 // Tasks wait for the bytes of shared and mirrored volumes.
                 if !matches!(request, Request::Mount { .. } | Request::Mirror { .. }) {
@@ -296,11 +295,11 @@ impl Call {
 
 /// Sends a request, and waits for its answer.
 pub(super) async fn ask<T: DeserializeOwned>(
-    shared: &Shared,
+    machine: &Machine,
     to: NodeId,
     request: &Request,
 ) -> Result<T, CopyFailure> {
-    Call::open(shared, to, request).await?.answer().await
+    Call::open(machine, to, request).await?.answer().await
 }
 
 /// Sends an answer. If the other node has gone, nobody needs it.

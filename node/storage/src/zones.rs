@@ -10,7 +10,10 @@ use shoal_scheduler::{
     volume::{saved_volumes, zone_of_key},
 };
 
-use crate::{Shared, snapshots::keys, wire::Request};
+use crate::{
+    snapshots::{Snapshots, keys},
+    wire::Request,
+};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
@@ -108,14 +111,14 @@ fn zone_without_key(view: &ClusterView) -> Option<&str> {
 }
 
 /// Creates the keys of zones, because workers can't.
-pub(crate) async fn create_keys(shared: &Shared) {
-    let mut views = shared.view.clone();
+pub(crate) async fn create_keys(snapshots: &Snapshots) {
+    let mut views = snapshots.machine.view.clone();
     while let Ok(view) = views
         .wait_for(|view| zone_without_key(view).is_some())
         .await
         .map(|view| view.clone())
     {
-        if let Err(failure) = shared.create_key(zone_without_key(&view)).await {
+        if let Err(failure) = snapshots.create_key(zone_without_key(&view)).await {
             tracing::warn!(error = %failure.reason, "a zone gets no key for its copies");
             tokio::time::sleep(LOOK_EVERY).await;
         }

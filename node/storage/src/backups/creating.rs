@@ -16,7 +16,9 @@ use shoal_scheduler::{
 
 use super::{FILE, TAG, ZONE_TAG, images, objects, storing, volumes};
 use crate::{
-    Shared, schedule,
+    copies::Copying,
+    machine::Machine,
+    schedule,
     snapshots::{
         keeping::DRAFT,
         restic::{Restic, Run},
@@ -42,15 +44,16 @@ impl Fleet {
 
 /// Makes a backup for a user. Creates the repository if needed, but not in place of the schedule's.
 pub(crate) async fn create(
-    shared: &Shared,
+    copying: &Copying,
     repository: &Repository,
     fleet: &Fleet,
 ) -> Result<Summary, CopyFailure> {
-    if shared.is_locked() {
+    let machine = &*copying.machine;
+    if machine.is_locked() {
         return Err(CopyFailure::lasting(crate::LOCKED.to_owned()));
     }
-    let restic = Restic(shared, repository);
-    let scheduled = schedule::current(shared)
+    let restic = Restic(machine, repository);
+    let scheduled = schedule::current(machine)
         .map(|(_, one)| one)
         .filter(|one| one.repository.location == repository.location);
     let (id, is_new) = match &scheduled {
@@ -60,33 +63,35 @@ pub(crate) async fn create(
     let seals = scheduled.is_some_and(|one| one.sealing_key.is_some() && one.repository_id == id);
     Ok(Summary {
         is_in_new_repository: is_new,
-        ..store(restic, &id, &[], seals, fleet).await?
+        ..store(copying, restic, &id, &[], seals, fleet).await?
     })
 }
 
 /// Makes a backup in the repository with this id. If something can't be stored, the backup has all the rest. `tags`:
 /// further tags for it. `seals`: see `secrets.rs`.
 pub(super) async fn store(
+    copying: &Copying,
     restic: Restic<'_>,
     id: &str,
     tags: &[String],
     seals: bool,
     fleet: &Fleet,
 ) -> Result<Summary, CopyFailure> {
-    let (shared, view) = (restic.0, restic.0.view.borrow().clone());
-    shared
-        .check_sender(shared.me())
+    let machine = &*copying.machine;
+    let view = machine.view.borrow().clone();
+    machine
+        .check_sender(machine.me())
         .map_err(|_| CopyFailure::lasting("only managers make backups".to_owned()))?;
     let own: [u8; 8] = entropy::bytes().map_err(|error| CopyFailure::lasting(error.to_string()))?;
     let own = format!("backup={}", hex::encode(own));
-    let mut contents = objects::collect(shared, &view, seals).await;
+    let mut contents = objects::collect(machine, &view, seals).await;
     let Added {
         zones,
         saved,
         lacking,
-    } = add_volumes(restic, &view, (&own, fleet), &mut contents).await;
+    } = add_volumes(copying, restic, &view, (&own, fleet), &mut contents).await;
     add_images(restic, &view, &own, &mut contents).await;
-    name_the_rest(shared, &view, &mut contents).await;
+    name_the_rest(machine, &view, &mut contents).await;
     let (services, volumes) = (
         contents.services.len(),
         contents.parts.iter().map(|part| part.volumes.len()).sum(),
@@ -105,13 +110,13 @@ pub(super) async fn store(
     let input = zeroize::Zeroizing::new(serde_json::to_vec_pretty(&contents).unwrap_or_default());
     let backup = add_description(restic, &input, &all, contents.taken_at).await?;
     note_saved(
-        shared,
+        machine,
         (&saved, &lacking),
         Saved {
             at: contents.taken_at,
             repository: id.to_owned(),
         },
-        &volumes::on_same_disk(shared, restic.1).await,
+        &volumes::on_same_disk(machine, restic.1).await,
     );
     // If this fails, the drafts stay in the repository. They need little space, and no backup refers to them.
     let _ = forget_drafts(restic, &own).await;
@@ -185,6 +190,7 @@ fn places_of(view: &ClusterView, node: NodeId, part: &Part) -> Vec<Place> {
 }
 
 async fn add_volumes(
+    copying: &Copying,
     restic: Restic<'_>,
     view: &ClusterView,
     (tag, fleet): (&str, &Fleet),
@@ -220,7 +226,7 @@ async fn add_volumes(
         part: (node, part, care),
         stored,
         ..
-    } in storing::all(restic, view, wanted, tag, fleet.rate).await
+    } in storing::all(copying, restic, view, wanted, tag, fleet.rate).await
     {
         match stored {
             Ok(snapshot) => {
@@ -277,7 +283,7 @@ async fn add_volumes(
 }
 
 async fn add_images(
-    Restic(shared, repository): Restic<'_>,
+    Restic(machine, repository): Restic<'_>,
     view: &ClusterView,
     tag: &str,
     contents: &mut Contents,
@@ -288,7 +294,7 @@ async fn add_images(
         .map(|one| &one.spec)
         .filter(|spec| spec.served_volume().is_none() && !spec.container().is_process());
     for image in BTreeSet::from_iter(specs.map(|spec| &spec.container().image)) {
-        let Some(holders) = shared.images.holders_of_build(image).await else {
+        let Some(holders) = machine.images.holders_of_build(image).await else {
             continue;
         };
         let name = image.split('@').next().unwrap_or(image);
@@ -304,10 +310,10 @@ async fn add_images(
         }));
         for (architecture, node) in holders {
             let stored = match node.id == view.this_node {
-                true => images::back_up_here(shared, repository, image, tag).await,
+                true => images::back_up_here(machine, repository, image, tag).await,
                 false => {
                     wire::ask(
-                        shared,
+                        machine,
                         node.id,
                         &Request::BackUpImage {
                             repository: repository.clone(),
@@ -342,14 +348,14 @@ async fn add_images(
 }
 
 /// Names the data that no backup has.
-async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Contents) {
+async fn name_the_rest(machine: &Machine, view: &ClusterView, contents: &mut Contents) {
     for spec in view
         .services
         .values()
         .map(|one| &one.spec)
         .filter(|spec| !spec.container().is_process())
     {
-        let declared = shared
+        let declared = machine
             .images
             .volumes_of(&spec.container().image, None)
             .await
@@ -360,7 +366,7 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
                 .map(ToString::to_string),
         );
     }
-    let data = shared.data.borrow().clone();
+    let data = machine.data.borrow().clone();
     for one in &data.volumes {
         if one.is_left
             || view
@@ -368,7 +374,7 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
                 .get(&one.service_id)
                 .is_none_or(|service| !volume::is_mounted(&service.spec, &one.name))
         {
-            let node = shared.name_of(one.node);
+            let node = machine.name_of(one.node);
             let name =
                 volume::name_on_engine(&one.name, &one.service, &one.slot.to_string(), &node);
             contents.left_out.push(format!(
@@ -381,13 +387,13 @@ async fn name_the_rest(shared: &Shared, view: &ClusterView, contents: &mut Conte
 
 /// `beside`: the volumes of this machine that the backup does not protect, because it is on their disk.
 fn note_saved(
-    shared: &Shared,
+    machine: &Machine,
     (saved, lacking): (&[Place], &[Place]),
     backup: Saved,
     beside: &[String],
 ) {
-    let me = shared.me();
-    shared.update_report(|report| {
+    let me = machine.me();
+    machine.update_report(|report| {
         let earlier = report.saved.clone();
         report
             .saved

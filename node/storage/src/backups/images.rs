@@ -10,31 +10,32 @@ use tokio::fs::File;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::{
-    Shared, files,
+    files,
     files::SPARE_BYTES,
+    machine::Machine,
     snapshots::restic::{Restic, Run},
 };
 
 const FOLDER: &str = "image";
 const ARCHIVE: &str = "image.tar";
 
-fn engine_and_folder(shared: &Shared) -> io::Result<(EngineImages, TempDir)> {
-    let engine = shared
+fn engine_and_folder(machine: &Machine) -> io::Result<(EngineImages, TempDir)> {
+    let engine = machine
         .engine
         .images()
         .ok_or_else(|| io::Error::other("its container engine does not answer"))?;
-    Ok((engine, tempfile::tempdir_in(shared.scratch_folder()?)?))
+    Ok((engine, tempfile::tempdir_in(machine.scratch_folder()?)?))
 }
 
 /// Stores an image of this machine. Returns the id of the snapshot.
 pub(crate) async fn back_up_here(
-    shared: &Shared,
+    machine: &Machine,
     repository: &Repository,
     image: &str,
     tag: &str,
 ) -> Result<String, CopyFailure> {
     let saving = async {
-        let (engine, folder) = engine_and_folder(shared)?;
+        let (engine, folder) = engine_and_folder(machine)?;
         let found = engine.image(image).await?.ok_or(io::ErrorKind::NotFound)?;
         // The engine makes a temporary copy, too.
         if files::free_bytes(folder.path())?
@@ -51,10 +52,10 @@ pub(crate) async fn back_up_here(
         Ok(folder)
     };
     let folder = saving.await.map_err(|error| {
-        CopyFailure::lasting(format!("{} can't save it: {error}", shared.own_name()))
+        CopyFailure::lasting(format!("{} can't save it: {error}", machine.own_name()))
     })?;
     let volumes = [(FOLDER.to_owned(), folder.path().to_owned())];
-    Restic(shared, repository)
+    Restic(machine, repository)
         .back_up(Run {
             volumes: &volumes,
             ..Run::of(["--force", "--tag", tag])
@@ -64,7 +65,7 @@ pub(crate) async fn back_up_here(
 
 /// Gives this machine's engine the image in a snapshot, unless it has the image.
 pub(crate) async fn restore(
-    shared: &Shared,
+    machine: &Machine,
     repository: &Repository,
     image: &str,
     snapshot: &str,
@@ -72,10 +73,10 @@ pub(crate) async fn restore(
     let failure = |error| {
         CopyFailure::lasting(format!(
             "{} can't load image {image}: {error}",
-            shared.own_name()
+            machine.own_name()
         ))
     };
-    let (engine, folder) = engine_and_folder(shared).map_err(failure)?;
+    let (engine, folder) = engine_and_folder(machine).map_err(failure)?;
     if engine.image(image).await.map_err(failure)?.is_some() {
         return Ok(());
     }
@@ -83,7 +84,7 @@ pub(crate) async fn restore(
         folder.path().display().to_string(),
         snapshot.replace('-', ""),
     );
-    Restic(shared, repository)
+    Restic(machine, repository)
         .run(Run::of([
             "restore",
             "--verify",

@@ -16,7 +16,7 @@ use shoal_scheduler::{
 use tokio::time::timeout;
 
 use super::secrets;
-use crate::{Shared, vault};
+use crate::{machine::Machine, vault};
 
 const ORDER_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -27,7 +27,7 @@ fn with_data(file: &FileView, data: Value) -> Value {
 }
 
 /// `seals`: whether machines must not be able to read the secrets in the backup.
-pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) -> Contents {
+pub(super) async fn collect(machine: &Machine, view: &ClusterView, seals: bool) -> Contents {
     // These patterns have no `..`, so a new kind of object does not compile until backups handle it.
     let ClusterView {
         cluster,
@@ -99,12 +99,12 @@ pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) ->
             )),
         }
     }
-    contents.configs.extend(protections(shared, view));
+    contents.configs.extend(protections(machine, view));
     // Only this cluster needs the key for copies, and the sessions of browsers.
     for secret in secrets.values().filter(|secret| {
         !secret.spec.labels.contains_key(KEY_LABEL) && !secret.spec.labels.contains_key(PAGE_LABEL)
     }) {
-        match secrets::fetch(shared, view, secret, seals).await {
+        match secrets::fetch(machine, view, secret, seals).await {
             Ok(data) if schedule_secret(view) == Some(secret) => {
                 contents.schedule = Some(with_data(secret, data))
             }
@@ -119,8 +119,8 @@ pub(super) async fn collect(shared: &Shared, view: &ClusterView, seals: bool) ->
 }
 
 /// The protection of each app, as the config from which a cluster imports it. An app's history needs this cluster's snapshots.
-fn protections(shared: &Shared, view: &ClusterView) -> Vec<Value> {
-    let apps = shared.apps();
+fn protections(machine: &Machine, view: &ClusterView) -> Vec<Value> {
+    let apps = machine.apps();
     let named = apps
         .iter()
         .map(|(app, record)| (format!("{app}.copies"), &record.protection.0));
@@ -141,15 +141,15 @@ fn protections(shared: &Shared, view: &ClusterView) -> Vec<Value> {
 
 /// Gives an order, and waits until the view shows its effect.
 async fn carry_out(
-    shared: &Shared,
+    machine: &Machine,
     what: &str,
     order: Order,
     is_done: impl Fn(&ClusterView) -> bool,
 ) -> Result<(), CopyFailure> {
-    (shared.order)(order);
+    (machine.order)(order);
     match timeout(
         ORDER_TIME_MAX,
-        shared.view.clone().wait_for(|view| is_done(view)),
+        machine.view.clone().wait_for(|view| is_done(view)),
     )
     .await
     {
@@ -162,17 +162,17 @@ async fn carry_out(
 
 /// Restores the settings that the cluster has not changed itself. Docker's API can't set all of them.
 pub(crate) async fn restore_settings(
-    shared: &Shared,
+    machine: &Machine,
     spec: ClusterSpec,
 ) -> Result<(), CopyFailure> {
-    let view = shared.view.borrow().clone();
+    let view = machine.view.borrow().clone();
     let spec = view.spec.completed_by(&spec);
     if view.spec == spec {
         return Ok(());
     }
     let version = view.spec_version;
     carry_out(
-        shared,
+        machine,
         "the settings of the cluster",
         Order::UpdateCluster { version, spec },
         |view| view.spec_version != version,
@@ -182,12 +182,12 @@ pub(crate) async fn restore_settings(
 
 /// Restores a certificate or key of websites as a secret of the machines, so that they can renew it.
 pub(crate) async fn restore_site_secret(
-    shared: &Shared,
+    machine: &Machine,
     spec: FileSpec,
     data: &str,
 ) -> Result<(), CopyFailure> {
     let (view, what) = (
-        shared.view.borrow().clone(),
+        machine.view.borrow().clone(),
         format!("secret {}", spec.name),
     );
     let value = BASE64
@@ -200,7 +200,7 @@ pub(crate) async fn restore_site_secret(
     let order = vault::order_for_managers(&view, name, spec.labels.clone(), value.into())
         .await
         .map_err(CopyFailure::lasting)?;
-    let stored = carry_out(shared, &what, order, |now| {
+    let stored = carry_out(machine, &what, order, |now| {
         now.secrets
             .values()
             .any(|one| one.spec.labels == spec.labels)

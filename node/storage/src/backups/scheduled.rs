@@ -20,7 +20,8 @@ use tokio::time::sleep;
 
 use super::{creating, secrets::Derived, volumes};
 use crate::{
-    Shared,
+    copies::Copying,
+    machine::Machine,
     maintenance::local_time::time_zone,
     schedule::{current, missing},
     snapshots::{
@@ -41,17 +42,17 @@ const PARTS_MAX: u32 = 30;
 
 /// Completes a new schedule, and creates its repository if needed. Also returns whether that is new.
 pub(crate) async fn prepare(
-    shared: &Shared,
+    machine: &Machine,
     mut schedule: Schedule,
 ) -> Result<(Schedule, bool), CopyFailure> {
     let given = schedule.repository.clone();
-    let (id, is_new) = Restic(shared, &given).create().await?;
-    if shared.is_locked() {
+    let (id, is_new) = Restic(machine, &given).create().await?;
+    if machine.is_locked() {
         let derived = Derived::of(&given.password, &id).await?;
         schedule.sealing_key = Some(*derived.key.public().as_bytes());
         schedule.repository.password = derived.password;
-        if Restic(shared, &schedule.repository).id().await.is_err() {
-            add_password(Restic(shared, &given), &schedule.repository.password).await?;
+        if Restic(machine, &schedule.repository).id().await.is_err() {
+            add_password(Restic(machine, &given), &schedule.repository.password).await?;
         }
     }
     Ok((
@@ -87,9 +88,9 @@ async fn add_password(restic: Restic<'_>, password: &str) -> Result<(), CopyFail
 }
 
 /// Whether a scheduled backup would send exactly this request to this node.
-pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
-    let view = shared.view.borrow().clone();
-    let schedule = current(shared);
+pub(crate) fn asks_for(machine: &Machine, request: &Request) -> bool {
+    let view = machine.view.borrow().clone();
+    let schedule = current(machine);
     let is_scheduled = |repository: &Repository| {
         schedule
             .as_ref()
@@ -126,8 +127,8 @@ pub(crate) fn asks_for(shared: &Shared, request: &Request) -> bool {
 }
 
 /// The schedule and the id of its secret, if this node has to follow it.
-fn own_schedule(shared: &Shared) -> Option<(String, FullSchedule)> {
-    let ((secret, schedule), view) = (current(shared)?, shared.view.borrow().clone());
+fn own_schedule(machine: &Machine) -> Option<(String, FullSchedule)> {
+    let ((secret, schedule), view) = (current(machine)?, machine.view.borrow().clone());
     let node = secret.spec.labels.get(SCHEDULE_LABEL)?.parse().ok()?;
     let is_gone = view
         .nodes
@@ -140,10 +141,11 @@ fn own_schedule(shared: &Shared) -> Option<(String, FullSchedule)> {
 }
 
 /// Follows the cluster's schedule, whenever it has one.
-pub(crate) async fn run(shared: &Shared) {
+pub(crate) async fn run(copying: &Copying) {
+    let machine = &*copying.machine;
     let (mut view, mut last) = (
-        shared.view.clone(),
-        shared.report.borrow().scheduled.clone(),
+        machine.view.clone(),
+        machine.report.borrow().scheduled.clone(),
     );
     while view
         .wait_for(|view| schedule_secret(view).is_some())
@@ -151,7 +153,7 @@ pub(crate) async fn run(shared: &Shared) {
         .is_ok()
     {
         sleep(CHECK_EVERY).await;
-        let Some((id, schedule)) = own_schedule(shared) else {
+        let Some((id, schedule)) = own_schedule(machine) else {
             continue;
         };
         let now = wall_time::now().as_secs();
@@ -167,12 +169,12 @@ pub(crate) async fn run(shared: &Shared) {
         let mut troubles = Vec::new();
         // The backup that ends last is the one that volumes show.
         if let Some(second) = schedule.repositories().nth(1)
-            && let Err(failure) = back_up(shared, &schedule, second, &mut String::new()).await
+            && let Err(failure) = back_up(copying, &schedule, second, &mut String::new()).await
         {
             troubles.push(format!("in the second repository, {}", failure.reason));
         }
         let first = (&schedule.repository, schedule.repository_id.as_str());
-        if let Err(failure) = back_up(shared, &schedule, first, &mut last.id).await {
+        if let Err(failure) = back_up(copying, &schedule, first, &mut last.id).await {
             troubles.insert(0, failure.reason);
         }
         last.trouble = troubles.join("; ");
@@ -180,7 +182,7 @@ pub(crate) async fn run(shared: &Shared) {
             "" => tracing::info!(backup = %last.id, "made a scheduled backup"),
             error => tracing::error!(%error, "a scheduled backup has failed"),
         }
-        shared.update_report(|report| report.scheduled = last.clone());
+        machine.update_report(|report| report.scheduled = last.clone());
     }
 }
 
@@ -201,33 +203,41 @@ fn is_due((every, at): (u64, Option<u32>), last: &LastBackup, now: u64, zone: &T
 
 /// `expected`: the id that the repository must have, if that is known.
 async fn back_up(
-    shared: &Shared,
+    copying: &Copying,
     schedule: &FullSchedule,
     (repository, expected): (&Repository, &str),
     id: &mut String,
 ) -> Result<(), CopyFailure> {
-    let tag = format!("scheduled={}", shared.view.borrow().cluster);
-    let restic = Restic(shared, repository);
+    let machine = &*copying.machine;
+    let tag = format!("scheduled={}", machine.view.borrow().cluster);
+    let restic = Restic(machine, repository);
     let found = restic.id().await?.ok_or_else(missing)?;
     if !expected.is_empty() && found != expected {
         return Err(CopyFailure::lasting("another repository is in place of the schedule's. Mount the right disk, or set the schedule again".to_owned()));
     }
-    let seals = schedule.sealing_key.is_some() || shared.is_locked();
-    let rate = schedule_secret(&shared.view.borrow())
+    let seals = schedule.sealing_key.is_some() || machine.is_locked();
+    let rate = schedule_secret(&machine.view.borrow())
         .and_then(|secret| secret.spec.labels.get(RATE_LABEL)?.parse().ok());
     let fleet = creating::Fleet {
         zones: Vec::new(),
         rate,
     };
-    let summary =
-        creating::store(restic, &found, std::slice::from_ref(&tag), seals, &fleet).await?;
+    let summary = creating::store(
+        copying,
+        restic,
+        &found,
+        std::slice::from_ref(&tag),
+        seals,
+        &fleet,
+    )
+    .await?;
     id.clone_from(&summary.id);
-    let check = shared.data.borrow().check_of_backups(&found).cloned();
+    let check = machine.data.borrow().check_of_backups(&found).cloned();
     // In a damaged repository, an old backup may be the only good one.
     if check.is_none_or(|check| check.is_damaged || checking::is_due(&check)) {
         super::read_back(restic, &found, Extent::NextPart(PARTS_MAX)).await?;
     }
-    let (listed, view) = (restic.list().await?, shared.view.borrow().clone());
+    let (listed, view) = (restic.list().await?, machine.view.borrow().clone());
     let old = super::retention::outdated(
         &listed,
         &view,

@@ -15,7 +15,7 @@ use shoal_scheduler::{
 };
 use zeroize::Zeroizing;
 
-use crate::{Shared, files, schedule, vault, vault::Vault, wire, wire::Request};
+use crate::{files, machine::Machine, schedule, vault, vault::Vault, wire, wire::Request};
 
 /// A secret's value that only the user's password opens. Both texts are base64.
 #[derive(Serialize, Deserialize)]
@@ -84,23 +84,23 @@ impl Derived {
     }
 }
 
-fn value_of(shared: &Shared, secret: FileId) -> Result<Zeroizing<Vec<u8>>, CopyFailure> {
-    let secret = shared.view.borrow().secrets.get(&secret).cloned();
+fn value_of(machine: &Machine, secret: FileId) -> Result<Zeroizing<Vec<u8>>, CopyFailure> {
+    let secret = machine.view.borrow().secrets.get(&secret).cloned();
     let secret = secret.ok_or_else(|| CopyFailure::lasting("the secret was removed".to_owned()))?;
-    shared
+    machine
         .vault
         .open_view(&secret)
         .map_err(CopyFailure::lasting)
 }
 
 /// The value of a secret that this node can open, in base64.
-pub(crate) fn open_here(shared: &Shared, secret: FileId) -> Result<Value, CopyFailure> {
-    Ok(BASE64.encode(value_of(shared, secret)?).into())
+pub(crate) fn open_here(machine: &Machine, secret: FileId) -> Result<Value, CopyFailure> {
+    Ok(BASE64.encode(value_of(machine, secret)?).into())
 }
 
 /// The same as a [`SealedValue`], for the key of the schedule.
-pub(crate) fn seal_here(shared: &Shared, id: FileId) -> Result<Value, CopyFailure> {
-    let key = schedule::current(shared)
+pub(crate) fn seal_here(machine: &Machine, id: FileId) -> Result<Value, CopyFailure> {
+    let key = schedule::current(machine)
         .and_then(|(_, schedule)| schedule.sealing_key)
         .map(PublicKey::from_bytes);
     let key = key.ok_or_else(|| {
@@ -108,7 +108,7 @@ pub(crate) fn seal_here(shared: &Shared, id: FileId) -> Result<Value, CopyFailur
             "the schedule is not one for a locked cluster: set it again".to_owned(),
         )
     })?;
-    let sealed = vault::encrypt(id, &value_of(shared, id)?, &[(key.node_id(), key)])
+    let sealed = vault::encrypt(id, &value_of(machine, id)?, &[(key.node_id(), key)])
         .map_err(|error| CopyFailure::lasting(error.to_string()))?;
     let key = sealed
         .keys
@@ -124,7 +124,7 @@ pub(crate) fn seal_here(shared: &Shared, id: FileId) -> Result<Value, CopyFailur
 
 /// Gets the value of a secret from any manager that can open it.
 pub(super) async fn fetch(
-    shared: &Shared,
+    machine: &Machine,
     view: &ClusterView,
     file: &FileView,
     seals: bool,
@@ -149,9 +149,9 @@ pub(super) async fn fetch(
     ));
     for node in readers {
         value = match node == view.this_node {
-            true if seals => seal_here(shared, secret),
-            true => open_here(shared, secret),
-            false => wire::ask(shared, node, &request).await,
+            true if seals => seal_here(machine, secret),
+            true => open_here(machine, secret),
+            false => wire::ask(machine, node, &request).await,
         };
         if value.is_ok() {
             break;
@@ -162,12 +162,12 @@ pub(super) async fn fetch(
 
 /// Like [`fetch`], but decoded.
 pub(crate) async fn open_anywhere(
-    shared: &Shared,
+    machine: &Machine,
     file: &FileView,
 ) -> Result<Zeroizing<Vec<u8>>, CopyFailure> {
-    let view = shared.view.borrow().clone();
+    let view = machine.view.borrow().clone();
     let value = BASE64.decode(
-        fetch(shared, &view, file, false)
+        fetch(machine, &view, file, false)
             .await?
             .as_str()
             .unwrap_or_default(),

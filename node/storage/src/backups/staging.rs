@@ -13,8 +13,11 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    Job, Shared, files, repository,
+    Job, files,
+    machine::Machine,
+    repository,
     snapshots::{
+        Snapshots,
         keeping::STAGED,
         restic::{Listed, Restic, Run},
     },
@@ -147,9 +150,9 @@ pub(super) fn is_ready(view: &ClusterView, node: NodeId) -> bool {
 }
 
 /// Waits until one of these nodes can be reached. Returns false if that takes too long.
-pub(super) async fn any_returns(shared: &Shared, nodes: &[NodeId]) -> bool {
+pub(super) async fn any_returns(machine: &Machine, nodes: &[NodeId]) -> bool {
     tokio::time::sleep(PAUSE).await;
-    let mut views = shared.view.clone();
+    let mut views = machine.view.clone();
     let back = views.wait_for(|view| nodes.iter().any(|node| is_ready(view, *node)));
     tokio::time::timeout(OUTAGE_MAX, back)
         .await
@@ -158,16 +161,18 @@ pub(super) async fn any_returns(shared: &Shared, nodes: &[NodeId]) -> bool {
 
 /// Copies a snapshot of a backup to a node. Returns its repository and its id there.
 pub(crate) async fn push(
+    snapshots: &Snapshots,
     restic: Restic<'_>,
     id: &str,
     (node, volume): (&str, String),
     rate: Option<u64>,
 ) -> Result<(Repository, String), CopyFailure> {
+    let machine = &*snapshots.machine;
     let missing = || CopyFailure::lasting(format!("the repository has no snapshot {id}"));
     let node = node
         .parse()
         .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
-    let (shared, there) = (restic.0, on(node, &[volume]));
+    let there = on(node, &[volume]);
     let original = restic
         .list()
         .await?
@@ -175,13 +180,13 @@ pub(crate) async fn push(
         .find(|one| one.short_id == id)
         .ok_or_else(missing)?;
     // The node needs the key to keep the data that the restore replaces.
-    let zone = shared.view.borrow().zone_of(node).to_owned();
-    shared.create_key(Some(&zone)).await?;
-    let (staged, mut round) = (Restic(shared, &there), 0);
+    let zone = machine.view.borrow().zone_of(node).to_owned();
+    snapshots.create_key(Some(&zone)).await?;
+    let (staged, mut round) = (Restic(machine, &there), 0);
     loop {
         let attempt = async {
             wire::ask::<()>(
-                shared,
+                machine,
                 node,
                 &Request::Job(Job::CreateRepository {
                     repository: there.clone(),
@@ -197,7 +202,7 @@ pub(crate) async fn push(
             Err(failure)
                 if failure.is_interruption
                     && round < ROUNDS_MAX
-                    && any_returns(shared, &[node]).await => {}
+                    && any_returns(machine, &[node]).await => {}
             listed => {
                 let copy = listed?
                     .into_iter()
@@ -209,8 +214,8 @@ pub(crate) async fn push(
 }
 
 /// Deletes the repositories of volumes that this machine no longer has.
-pub(crate) async fn remove_unused(shared: &Shared) {
-    let folder = shared.copies_folder().join(STAGED);
+pub(crate) async fn remove_unused(machine: &Machine) {
+    let folder = machine.copies_folder().join(STAGED);
     for name in repository::entries(&folder) {
         let path = folder.join(&name);
         let used_at = path
@@ -218,7 +223,7 @@ pub(crate) async fn remove_unused(shared: &Shared) {
             .metadata()
             .and_then(|found| found.modified());
         if used_at.is_ok_and(|at| at.elapsed().unwrap_or_default() > UNUSED_KEPT_FOR)
-            && matches!(shared.engine.volume(&name).await, Ok(None))
+            && matches!(machine.engine.volume(&name).await, Ok(None))
         {
             // If this fails, the next call tries again.
             let _ = files::blocking(move || std::fs::remove_dir_all(path)).await;

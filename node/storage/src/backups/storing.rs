@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
-use shoal_api_types::contents::Part;
-use shoal_api_types::repository::Repository;
+use shoal_api_types::{contents::Part, repository::Repository};
 use shoal_membership::NodeId;
-use shoal_scheduler::recovery::{CopiedData, Step};
-use shoal_scheduler::{view::ClusterView, volume::CopyFailure};
+use shoal_scheduler::{
+    recovery::{CopiedData, Step},
+    view::ClusterView,
+    volume::CopyFailure,
+};
 
 use super::{ZONE_TAG, staging, volumes};
 use crate::{
-    Shared,
+    care::Care,
+    copies::Copying,
+    snapshots::restic::Restic,
     wire::{self, Request},
 };
-use crate::{care::Care, snapshots::restic::Restic};
 
 /// Each needs a restic on this machine.
 const ZONES_AT_ONCE: usize = 3;
@@ -47,6 +50,7 @@ impl Transfer {
 
 /// `tag`: that of the backup. `rate`: the limit for each zone, in bytes per second.
 pub(super) async fn all(
+    copying: &Copying,
     restic: Restic<'_>,
     view: &ClusterView,
     parts: Vec<(NodeId, Part, Care)>,
@@ -72,7 +76,7 @@ pub(super) async fn all(
         let work = Vec::from_iter(
             zones
                 .values_mut()
-                .map(|apps| store_zone(restic, apps, round == 0, rate)),
+                .map(|apps| store_zone(copying, restic, apps, round == 0, rate)),
         );
         stream::iter(work)
             .buffer_unordered(ZONES_AT_ONCE)
@@ -99,6 +103,7 @@ pub(super) async fn all(
 }
 
 async fn store_zone(
+    copying: &Copying,
     restic: Restic<'_>,
     apps: &mut [Vec<Transfer>],
     is_first: bool,
@@ -115,7 +120,7 @@ async fn store_zone(
                 && staging::is_ready(&restic.0.view.borrow(), one.part.0)
         };
         if is_first || app.iter().any(lacks_snapshot) {
-            make(restic, app).await;
+            make(copying, restic.1, app).await;
         }
         for one in app.iter_mut().filter(|one| one.is_interrupted()) {
             if let Some(id) = &one.made {
@@ -129,8 +134,8 @@ async fn store_zone(
 }
 
 /// Lets the machines of an app make their snapshots.
-async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
-    if let Some(ids) = from_standby(shared, repository, app).await {
+async fn make(copying: &Copying, repository: &Repository, app: &mut [Transfer]) {
+    if let Some(ids) = from_standby(copying, repository, app).await {
         return app
             .iter_mut()
             .zip(ids)
@@ -140,23 +145,29 @@ async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
         true => staging::on(one.part.0, &one.part.1.names()),
         false => repository.clone(),
     }));
-    let making = shared
-        .meetings
-        .hold(shared.me().to_string(), app.len(), |index, seat| {
+    let making = copying.snapshots.meetings.hold(
+        copying.machine.me().to_string(),
+        app.len(),
+        |index, seat| {
             volumes::back_up(
-                shared,
+                &copying.snapshots,
                 &repositories[index],
                 &app[index].part,
                 app[index].tags.clone(),
                 seat,
             )
-        });
+        },
+    );
     for (made, one) in making.await.into_iter().zip(app) {
         one.made = made.clone().ok();
         one.failures = match made {
             Ok(_) => 0,
             Err(_) => {
-                one.failures + usize::from(staging::is_ready(&shared.view.borrow(), one.part.0))
+                one.failures
+                    + usize::from(staging::is_ready(
+                        &copying.machine.view.borrow(),
+                        one.part.0,
+                    ))
             }
         };
         one.stored = match made {
@@ -170,7 +181,7 @@ async fn make(Restic(shared, repository): Restic<'_>, app: &mut [Transfer]) {
 
 /// Lets a keeper store all parts from one new round. `None`: their home has to do it.
 async fn from_standby(
-    shared: &Shared,
+    copying: &Copying,
     repository: &Repository,
     app: &[Transfer],
 ) -> Option<Vec<String>> {
@@ -187,7 +198,8 @@ async fn from_standby(
                         .all(|name| data.volumes.contains(name))
             })
     };
-    let slot = shared
+    let slot = copying
+        .machine
         .overview
         .borrow()
         .copied
@@ -195,24 +207,30 @@ async fn from_standby(
         .find(has_all)?
         .name
         .clone();
-    let home = app.first().filter(|_| shared.uses_standbys())?.part.0;
-    let mut copies = match home == shared.me() {
-        true => crate::copies::taking::next_copies(shared, &slot, None, None).await,
-        false => wire::ask(shared, home, &Request::MakeRound { slot })
+    let home = app
+        .first()
+        .filter(|_| copying.machine.uses_standbys())?
+        .part
+        .0;
+    let mut copies = match home == copying.machine.me() {
+        true => crate::copies::taking::next_copies(copying, &slot, None, None).await,
+        false => wire::ask(&copying.machine, home, &Request::MakeRound { slot })
             .await
             .ok()?,
     }?;
     // This machine can reach the repository for certain.
-    copies.sort_by_key(|(keeper, _)| *keeper != shared.me());
+    copies.sort_by_key(|(keeper, _)| *keeper != copying.machine.me());
     let (keeper, copy) = copies
         .into_iter()
         .find_map(|(keeper, copy)| Some((keeper, copy.ok()??)))?;
     let parts = Vec::from_iter(app.iter().map(|one| (one.part.1.names(), one.tags.clone())));
-    let stored = match keeper == shared.me() {
-        true => crate::standbys::history::back_up(shared, &copy, repository, &parts).await,
+    let stored = match keeper == copying.machine.me() {
+        true => {
+            crate::standbys::history::back_up(&copying.standbys, &copy, repository, &parts).await
+        }
         false => {
             wire::ask(
-                shared,
+                &copying.machine,
                 keeper,
                 &Request::BackUpStandby {
                     copy,

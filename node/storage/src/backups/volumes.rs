@@ -17,9 +17,9 @@ use shoal_scheduler::{
 
 use super::staging;
 use crate::{
-    Shared,
     care::Care,
-    snapshots::{meeting::ATTEMPTS_MAX, pausing::ReservedVolumes, restic::Restic},
+    machine::Machine,
+    snapshots::{Snapshots, meeting::ATTEMPTS_MAX, pausing::ReservedVolumes, restic::Restic},
     wire,
     wire::{Request, Seat},
 };
@@ -174,8 +174,8 @@ pub(super) fn by_app(
 }
 
 /// The volumes of this machine that would be lost together with a repository.
-pub(crate) async fn on_same_disk(shared: &Shared, repository: &Repository) -> Vec<String> {
-    let (view, mut found) = (shared.view.borrow().clone(), Vec::new());
+pub(crate) async fn on_same_disk(machine: &Machine, repository: &Repository) -> Vec<String> {
+    let (view, mut found) = (machine.view.borrow().clone(), Vec::new());
     let Location::OnNode {
         node,
         folder: Folder::Path(folder),
@@ -186,7 +186,7 @@ pub(crate) async fn on_same_disk(shared: &Shared, repository: &Repository) -> Ve
     let mut parts = parts(&view, &DataState::default(), &mut Vec::new());
     parts.retain(|(home, ..)| *home == view.this_node && home.to_string() == *node);
     for name in Vec::from_iter(parts.iter().flat_map(|(_, part, _)| part.names())) {
-        if shared
+        if machine
             .existing(&name)
             .await
             .is_ok_and(|volume| crate::disks::share_a_disk(&volume.contents(), folder))
@@ -207,17 +207,17 @@ fn care_of(spec: &ServiceSpec) -> Care {
 
 /// Stores a snapshot of volumes on this machine. Returns its id.
 pub(crate) async fn back_up_here(
-    shared: &Shared,
+    snapshots: &Snapshots,
     repository: &Repository,
     volumes: &[String],
     care: &Care,
     tag: String,
     seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
-    let (restic, tags, mut attempts) = (Restic(shared, repository), [tag], 1);
-    let is_staged = *repository == staging::on(shared.me(), volumes);
+    let (restic, tags, mut attempts) = (Restic(&snapshots.machine, repository), [tag], 1);
+    let is_staged = *repository == staging::on(snapshots.machine.me(), volumes);
     loop {
-        let mut subject = ReservedVolumes::reserve(shared, volumes, WAIT_MAX).await?;
+        let mut subject = ReservedVolumes::reserve(snapshots, volumes, WAIT_MAX).await?;
         subject.seat.clone_from(&seat);
         if is_staged && !matches!(restic.id().await, Ok(Some(_))) {
             staging::discard_if_damaged(restic, volumes).await;
@@ -246,21 +246,21 @@ pub(crate) async fn back_up_here(
 }
 
 pub(super) async fn back_up(
-    shared: &Shared,
+    snapshots: &Snapshots,
     repository: &Repository,
     (node, part, care): &(NodeId, Part, Care),
     tag: String,
     seat: Option<Seat>,
 ) -> Result<String, CopyFailure> {
-    let view = shared.view.borrow().clone();
+    let view = snapshots.machine.view.borrow().clone();
     let is_old = |one: &NodeView| {
         staging::is_needed(&view, *node) && one.facts.lacks_level(zone::FLEET_LEVEL)
     };
     let known = view.nodes.get(node).map(|one| (one.status, is_old(one)));
     let volumes = part.names();
     match known {
-        _ if *node == shared.me() => {
-            back_up_here(shared, repository, &volumes, care, tag, seat).await
+        _ if *node == snapshots.machine.me() => {
+            back_up_here(snapshots, repository, &volumes, care, tag, seat).await
         }
         Some(_) if view.is_offline(*node) => {
             Err(CopyFailure::interruption("the zone is offline".to_owned()))
@@ -279,7 +279,7 @@ pub(super) async fn back_up(
                 seat,
                 tag,
             };
-            wire::ask(shared, *node, &request).await
+            wire::ask(&snapshots.machine, *node, &request).await
         }
     }
 }

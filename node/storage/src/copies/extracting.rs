@@ -6,8 +6,9 @@ use shoal_scheduler::volume::CopyFailure;
 use tokio::sync::mpsc;
 
 use crate::{
-    Shared, Storage, repository,
+    Storage, repository,
     snapshots::restic::{Restic, Run},
+    standbys::Standbys,
 };
 
 /// A piece of a file. After an error, the file is not complete.
@@ -16,11 +17,12 @@ pub(super) type Piece = Result<Vec<u8>, CopyFailure>;
 impl Storage {
     /// Sends the pieces of a file, until the receiver is dropped. A folder is sent as a tar archive.
     pub fn extract(&self, request: FileRequest) -> mpsc::Receiver<Result<Vec<u8>, CopyFailure>> {
-        let (shared, (pieces, receiver)) = (self.0.clone(), mpsc::channel(4));
-        self.0.threads.spawn(async move {
-            let sent = shared
+        let (parts, (pieces, receiver)) = (self.0.clone(), mpsc::channel(4));
+        self.0.machine.threads.spawn(async move {
+            let sent = parts
+                .machine
                 .stop
-                .run_until_cancelled(send(&shared, request, &pieces))
+                .run_until_cancelled(send(&parts.standbys, request, &pieces))
                 .await;
             if let Err(failure) = sent.unwrap_or_else(|| {
                 Err(CopyFailure::interruption(
@@ -36,7 +38,7 @@ impl Storage {
 }
 
 async fn send(
-    shared: &Shared,
+    standbys: &Standbys,
     FileRequest {
         source,
         volume,
@@ -54,8 +56,10 @@ async fn send(
                 .parse()
                 .map_err(|_| CopyFailure::lasting("the id of a node is not valid".to_owned()))?;
             (
-                shared.copies_on(keeper, repository::split(&snapshot)?.0)?,
-                crate::standbys::history::as_snapshot(shared, keeper, &snapshot, None).await?,
+                standbys
+                    .machine
+                    .copies_on(keeper, repository::split(&snapshot)?.0)?,
+                crate::standbys::history::as_snapshot(standbys, keeper, &snapshot, None).await?,
             )
         }
     };
@@ -73,7 +77,7 @@ async fn send(
             &id.replace('-', ""),
             &format!("/{volume}/{path}"),
         ]);
-        match Restic(shared, &repository)
+        match Restic(&standbys.machine, &repository)
             .run(Run {
                 output: Some(pieces),
                 ..run

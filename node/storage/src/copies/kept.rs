@@ -4,33 +4,37 @@ use shoal_api_types::jobs::KeptCopy;
 use shoal_scheduler::volume::CopyFailure;
 
 use crate::{
-    Shared,
     snapshots::{checking::Extent, keeping, repairing},
-    standbys::upkeep,
+    standbys::{Standbys, upkeep},
 };
 
 /// Also returns why some repositories can't be read. `service`: only the copies of this service.
-pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> (Vec<KeptCopy>, Vec<String>) {
-    let (mut found, warnings) = keeping::list(shared, service).await;
-    found.extend(upkeep::list(shared, service).await);
+pub(crate) async fn list(
+    standbys: &Standbys,
+    service: Option<&str>,
+) -> (Vec<KeptCopy>, Vec<String>) {
+    let (mut found, warnings) = keeping::list(&standbys.machine, service).await;
+    found.extend(upkeep::list(standbys, service).await);
     (found, warnings)
 }
 
-pub(crate) async fn remove(shared: &Shared, copy: &str) -> Result<(), CopyFailure> {
-    match shared.standby_with(copy).await {
-        Some(held) => upkeep::delete(shared, &held).await,
-        None => keeping::remove(shared, copy).await,
+pub(crate) async fn remove(standbys: &Standbys, copy: &str) -> Result<(), CopyFailure> {
+    match standbys.standby_with(copy).await {
+        Some(held) => upkeep::delete(&standbys.machine, &held).await,
+        None => keeping::remove(&standbys.machine, copy).await,
     }
 }
 
 /// Reads all copies of this machine in full, or those of one service. Returns each slot with what is wrong.
 pub(crate) async fn verify_all(
-    shared: &Shared,
+    standbys: &Standbys,
     service: Option<&str>,
 ) -> Vec<(String, Option<String>)> {
     let mut results = std::collections::BTreeMap::new();
-    for (name, _) in keeping::of_service(shared, service) {
-        let error = repairing::verify(shared, &name, Extent::All).await.err();
+    for (name, _) in keeping::of_service(&standbys.machine, service) {
+        let error = repairing::verify(&standbys.machine, &name, Extent::All)
+            .await
+            .err();
         results.insert(
             name,
             error.map(|error| {
@@ -42,7 +46,7 @@ pub(crate) async fn verify_all(
             }),
         );
     }
-    for (name, trouble) in upkeep::verify_all(shared, service).await {
+    for (name, trouble) in upkeep::verify_all(standbys, service).await {
         let known = results.entry(name).or_default();
         *known = trouble.or(known.take());
     }

@@ -12,6 +12,8 @@ pub(super) mod reverting;
 pub(super) mod shadow;
 pub(super) mod taking;
 
+use std::sync::Arc;
+
 use shoal_membership::NodeId;
 use shoal_scheduler::{
     recovery::LEFT_BEHIND,
@@ -19,51 +21,84 @@ use shoal_scheduler::{
 };
 
 use crate::{
-    Shared, repository,
-    snapshots::{keeping, restic::Restic},
+    machine::Machine,
+    mirrors::Mirrors,
+    repository,
+    snapshots::{Snapshots, keeping, restic::Restic},
     standbys::{
-        history, origin,
+        Standbys, history, origin,
         promoting::{self, Promotion},
         replacing,
     },
+    watching::Watching,
     wire::{self, Request},
 };
 
+/// The peer's jobs with copies.
+pub(crate) struct Copying {
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) snapshots: Arc<Snapshots>,
+    pub(crate) standbys: Arc<Standbys>,
+    pub(crate) watching: Arc<Watching>,
+    taking: taking::Taking,
+    pub(crate) stored: packed::Stored,
+    pub(crate) tickets: crate::tickets::Tickets,
+}
+
+impl Copying {
+    pub(crate) fn new(standbys: &Arc<Standbys>, watching: &Arc<Watching>) -> Self {
+        Self {
+            machine: standbys.machine.clone(),
+            mirrors: standbys.mirrors.clone(),
+            snapshots: standbys.snapshots.clone(),
+            standbys: standbys.clone(),
+            watching: watching.clone(),
+            taking: Default::default(),
+            stored: Default::default(),
+            tickets: Default::default(),
+        }
+    }
+}
+
 /// Does jobs of the peer for one slot: a single one, or the copies of a round. Returns the result of each.
-pub(super) async fn work(shared: &Shared, jobs: &[SnapshotJob]) -> Vec<SnapshotResult> {
+pub(super) async fn work(copying: &Copying, jobs: &[SnapshotJob]) -> Vec<SnapshotResult> {
     let Some(job) = jobs.first() else {
         return Vec::new();
     };
     let done = match &job.work {
-        SnapshotWork::Take { settings, .. } => return taking::take(shared, jobs, settings).await,
+        SnapshotWork::Take { settings, .. } => return taking::take(copying, jobs, settings).await,
         SnapshotWork::Restore { snapshot, .. } if snapshot == LEFT_BEHIND => {
-            replacing::check_left_behind(shared, &job.volumes).await
+            replacing::check_left_behind(&copying.machine, &job.volumes).await
         }
-        SnapshotWork::Restore { keeper, snapshot } => restore(shared, job, *keeper, snapshot).await,
+        SnapshotWork::Restore { keeper, snapshot } => {
+            restore(&copying.standbys, job, *keeper, snapshot).await
+        }
         SnapshotWork::SetAside => {
-            replacing::set_aside(shared, &job.slot, &job.volumes, false).await
+            replacing::set_aside(&copying.snapshots, &job.slot, &job.volumes, false).await
         }
     };
     // The peer may have missed the result of an earlier attempt.
     vec![match done {
-        Ok(None) => Ok(replacing::still_aside(shared, &job.volumes).await),
+        Ok(None) => Ok(replacing::still_aside(&copying.machine, &job.volumes).await),
         other => other,
     }]
 }
 
 async fn restore(
-    shared: &Shared,
+    standbys: &Standbys,
     job: &SnapshotJob,
     keeper: NodeId,
     snapshot: &str,
 ) -> SnapshotResult {
+    let machine = &*standbys.machine;
     let (name, id) = repository::split(snapshot)?;
-    let promotion = standby(shared, keeper, snapshot).await?;
+    let promotion = standby(standbys, keeper, snapshot).await?;
     let has_only_dump = match &promotion {
         Some(promotion) => promotion.round.has_only_dump,
         None => {
-            crate::standbys::rounds::pause_of_dump(shared, job).is_some()
-                && has_only_dump(shared, keeper, snapshot).await?
+            crate::standbys::rounds::pause_of_dump(machine, job).is_some()
+                && has_only_dump(standbys, keeper, snapshot).await?
         }
     };
     if has_only_dump {
@@ -72,29 +107,29 @@ async fn restore(
     if let Some(promotion) = promotion {
         return promotion.restore(&job.slot, &job.volumes).await;
     }
-    let repository = shared.copies_on(keeper, name)?;
-    let _needed = restoring::Needed::by_peer(shared, &job.volumes);
+    let repository = machine.copies_on(keeper, name)?;
+    let _needed = restoring::Needed::by_peer(machine, &job.volumes);
     let (fetched, origin) = tokio::join!(
-        fetch_snapshot(shared, keeper, snapshot, &job.volumes),
-        origin::of_snapshot(Restic(shared, &repository), id)
+        fetch_snapshot(standbys, keeper, snapshot, &job.volumes),
+        origin::of_snapshot(Restic(machine, &repository), id)
     );
     fetched?;
-    restoring::place(shared, &job.slot, (id, origin), &job.volumes).await
+    restoring::place(standbys, &job.slot, (id, origin), &job.volumes).await
 }
 
 /// `None`: the copy is a snapshot, or it is a damaged standby whose files a snapshot has, too.
 async fn standby<'a>(
-    shared: &'a Shared,
+    standbys: &'a Standbys,
     keeper: NodeId,
     copy: &str,
 ) -> Result<Option<Promotion<'a>>, CopyFailure> {
-    let begun = match promoting::bring(shared, keeper, copy).await {
-        Ok(true) => Promotion::begin(shared, copy).await.map(Some),
+    let begun = match promoting::bring(standbys, keeper, copy).await {
+        Ok(true) => Promotion::begin(standbys, copy).await.map(Some),
         other => other.map(|_| None),
     };
     match begun {
         Err(failure) if !failure.is_interruption => history::as_snapshot(
-            shared, keeper, copy, None,
+            standbys, keeper, copy, None,
         )
         .await
         .map(|_| None)
@@ -109,13 +144,13 @@ async fn standby<'a>(
 }
 
 /// Tells a keeper if its repository is damaged.
-async fn note_damage(shared: &Shared, keeper: NodeId, name: &str, is_damaged: bool) {
+async fn note_damage(machine: &Machine, keeper: NodeId, name: &str, is_damaged: bool) {
     match is_damaged {
-        true if keeper == shared.me() => shared.mark_damaged(name),
+        true if keeper == machine.me() => machine.mark_damaged(name),
         // If this fails, the keeper's own check finds the damage later.
         true => drop(
             wire::ask::<()>(
-                shared,
+                machine,
                 keeper,
                 &Request::Damaged {
                     repository: name.to_owned(),
@@ -129,49 +164,50 @@ async fn note_damage(shared: &Shared, keeper: NodeId, name: &str, is_damaged: bo
 
 /// Gets a keeper's copy ready on this machine, for a user's restore.
 pub(super) async fn fetch_copy(
-    shared: &Shared,
+    standbys: &Standbys,
     keeper: NodeId,
     copy: &str,
     volumes: &[SavedVolume],
 ) -> Result<(), CopyFailure> {
     // A living home would replace the round before it is used.
-    let home = shared.home_of(repository::split(copy)?.0);
+    let home = standbys.machine.home_of(repository::split(copy)?.0);
     let is_alive = home.is_none_or(|home| {
-        shared
+        standbys
+            .machine
             .view
             .borrow()
             .nodes
             .get(&home)
             .is_some_and(|node| node.status == shoal_scheduler::view::NodeStatus::Ready)
     });
-    if !is_alive && standby(shared, keeper, copy).await?.is_some() {
-        crate::locked(&shared.standbys.chosen).insert(
+    if !is_alive && standby(standbys, keeper, copy).await?.is_some() {
+        crate::locked(&standbys.chosen).insert(
             shoal_api_types::jobs::partial_name(volumes),
             copy.to_owned(),
         );
         return Ok(());
     }
-    fetch_snapshot(shared, keeper, copy, volumes).await
+    fetch_snapshot(standbys, keeper, copy, volumes).await
 }
 
 /// Restores a snapshot of a keeper into a partial copy on this machine.
 async fn fetch_snapshot(
-    shared: &Shared,
+    standbys: &Standbys,
     keeper: NodeId,
     snapshot: &str,
     volumes: &[SavedVolume],
 ) -> Result<(), CopyFailure> {
     let (name, id) = repository::split(snapshot)?;
-    let stored = history::as_snapshot(shared, keeper, snapshot, None).await?;
+    let stored = history::as_snapshot(standbys, keeper, snapshot, None).await?;
     let fetched = restoring::fetch(
-        shared,
-        &shared.copies_on(keeper, name)?,
+        standbys,
+        &standbys.machine.copies_on(keeper, name)?,
         (&stored, id),
         volumes,
     )
     .await;
     note_damage(
-        shared,
+        &standbys.machine,
         keeper,
         name,
         fetched
@@ -183,11 +219,17 @@ async fn fetch_snapshot(
 }
 
 /// Whether the snapshot of a copy may have been made while its app wrote. Earlier versions have not tagged theirs.
-async fn has_only_dump(shared: &Shared, keeper: NodeId, copy: &str) -> Result<bool, CopyFailure> {
-    let id = history::as_snapshot(shared, keeper, copy, None).await?;
+async fn has_only_dump(
+    standbys: &Standbys,
+    keeper: NodeId,
+    copy: &str,
+) -> Result<bool, CopyFailure> {
+    let id = history::as_snapshot(standbys, keeper, copy, None).await?;
     let listed = Restic(
-        shared,
-        &shared.copies_on(keeper, repository::split(copy)?.0)?,
+        &standbys.machine,
+        &standbys
+            .machine
+            .copies_on(keeper, repository::split(copy)?.0)?,
     )
     .list()
     .await?;

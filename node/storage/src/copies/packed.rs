@@ -7,12 +7,13 @@ use shoal_api_types::{jobs::Purpose, repository::Repository};
 use shoal_membership::NodeId;
 use shoal_scheduler::volume::{CopyFailure, SnapshotJob, SnapshotResult, SnapshotWork};
 
-use super::note_damage;
+use super::{Copying, note_damage};
 use crate::{
-    Shared,
     care::Care,
     files::{Fingerprint, SPARE_BYTES},
-    locked, repository,
+    locked,
+    machine::Machine,
+    repository,
     snapshots::{
         capturing::Target,
         keeping::{self, Kept},
@@ -41,14 +42,16 @@ struct Keeper {
 
 /// `name`: that of the repositories.
 pub(super) async fn take(
+    copying: &Copying,
     subject: &ReservedVolumes<'_>,
     name: &str,
     jobs: &[SnapshotJob],
     care: &Care,
     purpose: Option<Purpose>,
 ) -> Result<Vec<SnapshotResult>, CopyFailure> {
-    let (shared, job, mut now) = (subject.shared, &jobs[0], subject.fingerprint().await?);
-    locked(&shared.stored.0).retain(|(slot, _), _| *slot != job.slot || purpose.is_none());
+    let machine = &*copying.machine;
+    let (job, mut now) = (&jobs[0], subject.fingerprint().await?);
+    locked(&copying.stored.0).retain(|(slot, _), _| *slot != job.slot || purpose.is_none());
     if now.hash.is_none() && subject.writers().await?.is_empty() {
         tokio::time::sleep(SETTLE).await;
         now = subject.fingerprint().await?;
@@ -58,7 +61,7 @@ pub(super) async fn take(
             "files are changing, and the container engine does not answer".to_owned(),
         ));
     }
-    let keepers = join_all(jobs.iter().map(|job| get_ready(shared, name, job, &now))).await;
+    let keepers = join_all(jobs.iter().map(|job| get_ready(copying, name, job, &now))).await;
 
     let mut results = Vec::from_iter(
         keepers
@@ -75,13 +78,13 @@ pub(super) async fn take(
         return Ok(results);
     }
     let mut targets = Vec::from_iter(waiting.iter().map(|(_, keeper)| {
-        Target::new(Restic(shared, &keeper.repository), keeper.kept.is_damaged)
+        Target::new(Restic(machine, &keeper.repository), keeper.kept.is_damaged)
     }));
     let data = job.volumes.iter().map(|one| one.volume.first_used_at).min();
     let mut tags = vec![format!("{}={}", keeping::DATA, data.unwrap_or(0))];
     tags.extend(origin::tag(&now));
     if care.pause_max.is_zero()
-        && crate::standbys::rounds::pause_of_dump(shared, job).is_some()
+        && crate::standbys::rounds::pause_of_dump(machine, job).is_some()
         && !subject.writers().await?.is_empty()
     {
         tags.push(keeping::ONLY_DUMP.to_owned());
@@ -94,13 +97,17 @@ pub(super) async fn take(
         let stored = captured
             .clone()
             .and_then(|files| Ok((target.stored?, files)));
-        note_damage(shared, keeper.node, name, target.is_damaged).await;
+        note_damage(machine, keeper.node, name, target.is_damaged).await;
         keeper
-            .tidy(shared, name, stored.as_ref().ok().map(|(id, _)| id.clone()))
+            .tidy(
+                machine,
+                name,
+                stored.as_ref().ok().map(|(id, _)| id.clone()),
+            )
             .await;
         results[index] = stored.map(|(id, files)| {
             let snapshot = format!("{name}/{id}");
-            locked(&shared.stored.0).insert((job.slot.clone(), keeper.node), (id, files));
+            locked(&copying.stored.0).insert((job.slot.clone(), keeper.node), (id, files));
             Some(snapshot)
         });
     }
@@ -109,11 +116,12 @@ pub(super) async fn take(
 
 /// `None`: the job's keeper has these files already.
 async fn get_ready(
-    shared: &Shared,
+    copying: &Copying,
     name: &str,
     job: &SnapshotJob,
     now: &Fingerprint,
 ) -> Result<Option<Keeper>, CopyFailure> {
+    let machine = &*copying.machine;
     let SnapshotWork::Take {
         keeper: node,
         ref previous,
@@ -123,7 +131,7 @@ async fn get_ready(
         return Ok(None);
     };
     let kept = wire::ask::<Kept>(
-        shared,
+        machine,
         node,
         &Request::Kept {
             repository: name.to_owned(),
@@ -136,20 +144,20 @@ async fn get_ready(
     let previous = previous
         .map(|(_, id)| id.to_owned())
         .filter(|id| kept.ids.contains(id));
-    let last = locked(&shared.stored.0)
+    let last = locked(&copying.stored.0)
         .get(&(job.slot.clone(), node))
         .cloned();
     if last.is_some_and(|(id, then)| Some(id) == previous && then.is_same_as(now)) {
         return Ok(None);
     }
     let (repository, needed) = (
-        shared.copies_on(node, name)?,
+        machine.copies_on(node, name)?,
         now.bytes.saturating_add(SPARE_BYTES),
     );
     // Compression may make the files fit, but a disk that fills up would harm the keeper's own tasks.
     if !kept.exists && kept.free_bytes < needed {
         let (keeper, free, needed) = (
-            shared.name_of(node),
+            machine.name_of(node),
             kept.free_bytes >> 20,
             needed.div_ceil(1 << 20),
         );
@@ -157,11 +165,11 @@ async fn get_ready(
             "{keeper} has {free} MiB free on its disk, but needs {needed} MiB"
         )));
     }
-    Restic(shared, &repository)
+    Restic(machine, &repository)
         .trim_cache(kept.ids.clone())
         .await;
     if !kept.exists {
-        Restic(shared, &repository).run(Run::of(["init"])).await?;
+        Restic(machine, &repository).run(Run::of(["init"])).await?;
     }
     Ok(Some(Keeper {
         node,
@@ -173,7 +181,7 @@ async fn get_ready(
 
 impl Keeper {
     /// Lets the keeper delete old snapshots, or end its repair. `new`: the id of the new snapshot, if there is one.
-    async fn tidy(&self, shared: &Shared, name: &str, new: Option<String>) {
+    async fn tidy(&self, machine: &Machine, name: &str, new: Option<String>) {
         let repository = name.to_owned();
         let request = match new {
             Some(snapshot) if self.kept.is_damaged => Request::Repaired {
@@ -186,10 +194,10 @@ impl Keeper {
                 is_full: self.kept.free_bytes < 4 * SPARE_BYTES,
             },
         };
-        if let Err(failure) = wire::ask::<()>(shared, self.node, &request).await
+        if let Err(failure) = wire::ask::<()>(machine, self.node, &request).await
             && !failure.is_interruption
         {
-            tracing::warn!(repository = %name, keeper = %shared.name_of(self.node), error = %failure.reason, "can't delete the old snapshots of a slot");
+            tracing::warn!(repository = %name, keeper = %machine.name_of(self.node), error = %failure.reason, "can't delete the old snapshots of a slot");
         }
     }
 }

@@ -9,7 +9,7 @@ use std::{
 
 use shoal_scheduler::{recovery::RoundCost, spec::Copies, volume::SnapshotJob};
 
-use crate::{Shared, locked, standbys::session::Session};
+use crate::{locked, machine::Machine, standbys::session::Session};
 
 /// The name and the directory of each.
 type Volumes = Vec<(String, PathBuf)>;
@@ -68,7 +68,7 @@ impl Quiet {
     /// The cost of a look at the files, if that shows that these jobs have nothing to do. Once in each `every`, the keepers are asked all the same.
     pub(super) async fn look(
         &self,
-        shared: &Shared,
+        machine: &Machine,
         asked: &[SnapshotJob],
         settings: &Copies,
     ) -> Option<RoundCost> {
@@ -86,7 +86,7 @@ impl Quiet {
         if jobs != asked || at.elapsed() >= settings.every * 3 / 4 {
             return None;
         }
-        let (found, cost) = Session::survey_with_cost(shared, volumes).await.ok()?;
+        let (found, cost) = Session::survey_with_cost(machine, volumes).await.ok()?;
         (found.fingerprint == Some(fingerprint)).then_some(cost)
     }
 }

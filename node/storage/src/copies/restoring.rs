@@ -12,17 +12,16 @@ use shoal_host::flush;
 use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult, short_id};
 
 use crate::{
-    Shared,
     files::{self, SPARE_BYTES},
-    receiving::swap,
-    reservation::Reservation,
+    machine::{Machine, reservation::Reservation},
+    moving::receiving::swap,
     snapshots::{
         raw_links,
         restic::{Restic, Run},
         restic_errors::ResticError,
     },
     standbys::{
-        origin,
+        Standbys, origin,
         promoting::Promotion,
         replacing::{check_unused, mark_of, set_aside},
     },
@@ -38,11 +37,11 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const FETCHED_KEPT_FOR: Duration = Duration::from_secs(24 * 3_600);
 
 /// When this is dropped, a partial copy that is still there counts as abandoned.
-pub(super) struct Needed<'a>(&'a Shared, String);
+pub(super) struct Needed<'a>(&'a Machine, String);
 
 impl<'a> Needed<'a> {
-    pub(super) fn by_peer(shared: &'a Shared, volumes: &[SavedVolume]) -> Self {
-        Self(shared, partial_name(volumes))
+    pub(super) fn by_peer(machine: &'a Machine, volumes: &[SavedVolume]) -> Self {
+        Self(machine, partial_name(volumes))
     }
 }
 
@@ -56,15 +55,15 @@ impl Drop for Needed<'_> {
 }
 
 /// Removes the partial copies of restores that were interrupted.
-pub(crate) async fn remove_abandoned(shared: &Shared) {
-    let all = shared
+pub(crate) async fn remove_abandoned(machine: &Machine) {
+    let all = machine
         .engine
         .volumes(Some(("label", PARTIAL_LABEL)))
         .await
         .unwrap_or_default();
     for partial in all.iter().filter(|one| one.name.ends_with(PARTIAL_ENDING)) {
         let Ok(_alone) =
-            Reservation::of(shared, std::slice::from_ref(&partial.name), Duration::ZERO).await
+            Reservation::of(machine, std::slice::from_ref(&partial.name), Duration::ZERO).await
         else {
             continue;
         };
@@ -72,27 +71,28 @@ pub(crate) async fn remove_abandoned(shared: &Shared) {
             fs::metadata(partial.data.join(FETCHED)).and_then(|found| found.modified());
         if !fetched_at.is_ok_and(|at| at.elapsed().unwrap_or_default() < FETCHED_KEPT_FOR) {
             // If this fails, the next call tries again.
-            let _ = shared.engine.remove_volume(&partial.name).await;
+            let _ = machine.engine.remove_volume(&partial.name).await;
         }
     }
 }
 
 /// Restores a snapshot into a partial copy. No other volume changes. `label`: the id by which the restore knows it.
 pub(crate) async fn fetch(
-    shared: &Shared,
+    standbys: &Standbys,
     repository: &Repository,
     (id, label): (&str, &str),
     volumes: &[SavedVolume],
 ) -> Result<(), ResticError> {
-    let (name, restic) = (partial_name(volumes), Restic(shared, repository));
+    let machine = &*standbys.machine;
+    let (name, restic) = (partial_name(volumes), Restic(machine, repository));
     if !id.chars().all(|one| one.is_ascii_hexdigit()) {
         return Err(CopyFailure::lasting("the id of the snapshot is not valid".to_owned()).into());
     }
-    let _alone = Reservation::of(shared, std::slice::from_ref(&name), WAIT_MAX).await?;
-    let _turn = shared.budget.urgent().await;
-    crate::locked(&shared.standbys.chosen).remove(&name);
+    let _alone = Reservation::of(machine, std::slice::from_ref(&name), WAIT_MAX).await?;
+    let _turn = machine.budget.urgent().await;
+    crate::locked(&standbys.chosen).remove(&name);
     // This fails if no earlier attempt has left files.
-    let _ = shared.engine.remove_volume(&name).await;
+    let _ = machine.engine.remove_volume(&name).await;
     let size = restic
         .diagnose(Run::of([
             "stats",
@@ -110,13 +110,13 @@ pub(crate) async fn fetch(
         .saturating_add(SPARE_BYTES);
     let service = volumes.first().map(|one| one.volume.service.clone());
     let labels = HashMap::from([(PARTIAL_LABEL.to_owned(), service.unwrap_or_default())]);
-    let partial = shared.engine.create_volume(&name, labels).await;
-    let partial = partial.map_err(|refusal| shared.engine_failure(refusal))?;
+    let partial = machine.engine.create_volume(&name, labels).await;
+    let partial = partial.map_err(|refusal| machine.engine_failure(refusal))?;
     let restored = async {
-        let failure = |error| shared.file_failure(&name, &error);
+        let failure = |error| machine.file_failure(&name, &error);
         let free = files::free_bytes(&partial.data).map_err(failure)?;
         if free < needed {
-            let (me, free, needed) = (shared.own_name(), free >> 20, needed.div_ceil(1 << 20));
+            let (me, free, needed) = (machine.own_name(), free >> 20, needed.div_ceil(1 << 20));
             return Err(CopyFailure::lasting(format!(
                 "{me} has {free} MiB free on its disk for volumes, but needs {needed} MiB"
             ))
@@ -163,44 +163,46 @@ pub(crate) async fn fetch(
     };
     let restored = restored.await;
     if restored.is_err() {
-        let _ = shared.engine.remove_volume(&name).await;
+        let _ = machine.engine.remove_volume(&name).await;
     }
     restored
 }
 
 /// The id of the snapshot that a complete partial copy of these volumes has.
 pub(crate) async fn fetched(
-    shared: &Shared,
+    standbys: &Standbys,
     volumes: &[SavedVolume],
 ) -> Result<Option<String>, CopyFailure> {
-    if let Some(copy) = crate::locked(&shared.standbys.chosen).get(&partial_name(volumes)) {
+    if let Some(copy) = crate::locked(&standbys.chosen).get(&partial_name(volumes)) {
         return Ok(Some(short_id(copy)));
     }
-    let partial = shared
+    let partial = standbys
+        .machine
         .engine
         .volume(&partial_name(volumes))
         .await
-        .map_err(|refusal| shared.engine_failure(refusal))?;
+        .map_err(|refusal| standbys.machine.engine_failure(refusal))?;
     Ok(partial.and_then(|partial| fs::read_to_string(partial.data.join(FETCHED)).ok()))
 }
 
 /// Gives the volumes that were fetched from the snapshot with this id their real names. Returns the snapshot with the data
 /// that they replace, if there is any. `origin`: see `origin.rs`.
 pub(crate) async fn place(
-    shared: &Shared,
+    standbys: &Standbys,
     slot: &str,
     (id, origin): (&str, Option<u64>),
     volumes: &[SavedVolume],
 ) -> SnapshotResult {
-    let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
-    let chosen = crate::locked(&shared.standbys.chosen).remove(&partial_name(volumes));
+    let machine = &*standbys.machine;
+    let _alone = Reservation::of(machine, &[partial_name(volumes)], WAIT_MAX).await?;
+    let chosen = crate::locked(&standbys.chosen).remove(&partial_name(volumes));
     if let Some(copy) = chosen.filter(|copy| short_id(copy) == id) {
-        return Promotion::begin(shared, &copy)
+        return Promotion::begin(standbys, &copy)
             .await?
             .restore(slot, volumes)
             .await;
     }
-    let partial = shared.existing(&partial_name(volumes)).await?;
+    let partial = machine.existing(&partial_name(volumes)).await?;
     if fs::read_to_string(partial.data.join(FETCHED))
         .ok()
         .as_deref()
@@ -221,31 +223,31 @@ pub(crate) async fn place(
     let volumes: &Vec<SavedVolume> = &volumes.iter().filter(is_there).cloned().collect();
     for name in volumes.iter().map(|one| &one.volume.name) {
         // Even a container that only reads would keep the replaced folder.
-        check_unused(shared, name, true).await?;
+        check_unused(machine, name, true).await?;
     }
-    let aside = set_aside(shared, slot, volumes, true).await?;
+    let aside = set_aside(&standbys.snapshots, slot, volumes, true).await?;
     // After an interruption, a second attempt must not swap the folders back.
-    origin::note(shared, slot, origin)
+    origin::note(machine, slot, origin)
         .and_then(|()| fs::remove_file(partial.data.join(FETCHED)))
         .and_then(|()| fs::File::open(&partial.data)?.sync_all())
-        .map_err(|error| shared.file_failure(&partial.name, &error))?;
+        .map_err(|error| machine.file_failure(&partial.name, &error))?;
     for saved in volumes {
         let name = &saved.volume.name;
-        let real = shared
+        let real = machine
             .engine
             .create_volume(name, saved.labels.clone().into_iter().collect())
             .await;
-        let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
-        crate::folders::departures::note_arrival(shared, name, false).await;
+        let real = real.map_err(|refusal| machine.engine_failure(refusal))?;
+        crate::folders::departures::note_arrival(machine, name, false).await;
         let (copy, mark) = (partial.data.join(name), mark_of(saved));
-        let is_mirrored = shared.has_replica_of(name);
+        let is_mirrored = standbys.mirrors.has_replica_of(name);
         let _alone = Reservation::of(
-            shared,
+            machine,
             &Vec::from_iter(is_mirrored.then(|| name.clone())),
             WAIT_MAX,
         )
         .await?;
-        shared.note_detached(name);
+        standbys.mirrors.note_detached(name);
         let placed = files::blocking(move || {
             real.prepare_arrival(&copy)?;
             swap(&copy, &real.data, true)?;
@@ -257,9 +259,9 @@ pub(crate) async fn place(
         });
         placed
             .await
-            .map_err(|error| shared.file_failure(name, &error))?;
+            .map_err(|error| machine.file_failure(name, &error))?;
     }
     // It now has what the real volumes had before. If it stays, `volume ls` shows it.
-    let _ = shared.engine.remove_volume(&partial.name).await;
+    let _ = machine.engine.remove_volume(&partial.name).await;
     Ok(aside)
 }

@@ -12,27 +12,26 @@ use std::{
 };
 
 use shoal_api_types::jobs::{Purpose, Reverted, partial_name};
-use shoal_host::flush;
-use shoal_host::mount_table::MountTable;
+use shoal_host::{flush, mount_table::MountTable};
 use shoal_membership::NodeId;
 use shoal_runtime::docker::LocalVolume;
 use shoal_scheduler::volume::{CopyFailure, SavedVolume, SnapshotResult};
 use shoal_standby::Volume;
 
 use super::{
+    Copying,
     differences::Differences,
     restoring::{self, FETCHED},
     taking,
 };
 use crate::{
-    Shared,
     excluding::literal,
     files::{self, SPARE_BYTES},
-    repository,
-    reservation::Reservation,
-    rsync,
+    machine::{Machine, reservation::Reservation},
+    mirrors::Mirrors,
+    repository, rsync,
     snapshots::restic::{Restic, Run},
-    standbys::{origin, replacing},
+    standbys::{Standbys, origin, replacing},
     survey::PARTIAL_LABEL,
 };
 
@@ -45,24 +44,25 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// Fetches the differences. With the name of the slot, it also puts them in place.
 pub(crate) async fn revert(
-    shared: &Shared,
+    copying: &Copying,
     (keeper, snapshot): (NodeId, &str),
     volumes: &[SavedVolume],
     slot: Option<&str>,
 ) -> Result<Reverted, CopyFailure> {
+    let machine = &*copying.machine;
     let (name, id) = repository::split(snapshot)?;
-    let repository = shared.copies_on(keeper, name)?;
-    let restic = Restic(shared, &repository);
-    let _alone = Reservation::of(shared, &[partial_name(volumes)], WAIT_MAX).await?;
-    let Some(folders) = plain_folders(shared, volumes)
+    let repository = machine.copies_on(keeper, name)?;
+    let restic = Restic(machine, &repository);
+    let _alone = Reservation::of(machine, &[partial_name(volumes)], WAIT_MAX).await?;
+    let Some(folders) = plain_folders(&copying.mirrors, volumes)
         .await
         // Data without copies has its snapshots at its home.
-        .filter(|_| shared.home_of(name).unwrap_or(keeper) == shared.me())
+        .filter(|_| machine.home_of(name).unwrap_or(keeper) == machine.me())
     else {
         return Ok(Reverted::NeedsWhole);
     };
     for name in folders.keys().filter(|_| slot.is_some()) {
-        replacing::check_unused(shared, name, true).await?;
+        replacing::check_unused(machine, name, true).await?;
     }
     let Some(found) = compare(restic, id, folders.clone())
         .await?
@@ -70,7 +70,7 @@ pub(crate) async fn revert(
     else {
         return Ok(Reverted::NeedsWhole);
     };
-    let Some(partial) = fetch(restic, id, volumes, &found).await? else {
+    let Some(partial) = fetch(&copying.standbys, restic, id, volumes, &found).await? else {
         return Ok(Reverted::NeedsWhole);
     };
     let Some(slot) = slot else {
@@ -81,29 +81,29 @@ pub(crate) async fn revert(
         .ok()
         .and_then(|text| serde_json::from_str(&text).ok())
     {
-        Some((of, aside)) if Some(of) == operation_on(shared, slot) => aside,
-        _ => set_aside(shared, name, slot, volumes).await?,
+        Some((of, aside)) if Some(of) == operation_on(machine, slot) => aside,
+        _ => set_aside(copying, name, slot, volumes).await?,
     };
     fs::write(
         &note,
-        serde_json::json!((operation_on(shared, slot), &aside)).to_string(),
+        serde_json::json!((operation_on(machine, slot), &aside)).to_string(),
     )
     .and_then(|()| File::open(&note)?.sync_all())
-    .map_err(|error| shared.file_failure(slot, &error))?;
+    .map_err(|error| machine.file_failure(slot, &error))?;
     let _still =
-        Reservation::of(shared, &Vec::from_iter(folders.keys().cloned()), WAIT_MAX).await?;
-    origin::note(shared, slot, None).map_err(|error| shared.file_failure(slot, &error))?;
+        Reservation::of(machine, &Vec::from_iter(folders.keys().cloned()), WAIT_MAX).await?;
+    origin::note(machine, slot, None).map_err(|error| machine.file_failure(slot, &error))?;
     rewrite(&partial.data, folders, found)
         .await
-        .map_err(|error| shared.file_failure(slot, &error))?;
+        .map_err(|error| machine.file_failure(slot, &error))?;
     // If it stays, `volume ls` shows it.
-    let _ = shared.engine.remove_volume(&partial.name).await;
+    let _ = machine.engine.remove_volume(&partial.name).await;
     Ok(Reverted::Placed(aside))
 }
 
 /// The id of the operation that replaces the data of a slot.
-fn operation_on(shared: &Shared, slot: &str) -> Option<u32> {
-    shared
+fn operation_on(machine: &Machine, slot: &str) -> Option<u32> {
+    machine
         .apps()
         .values()
         .flat_map(|app| &app.operation)
@@ -113,16 +113,17 @@ fn operation_on(shared: &Shared, slot: &str) -> Option<u32> {
 
 /// `None`: a volume is missing, mirrored or a single file, or has a mount in it.
 async fn plain_folders(
-    shared: &Shared,
+    mirrors: &Mirrors,
     volumes: &[SavedVolume],
 ) -> Option<BTreeMap<String, PathBuf>> {
     let (mounts, mut all) = (MountTable::read().ok()?, BTreeMap::new());
     for name in volumes.iter().map(|one| &one.volume.name) {
-        let found = shared
+        let found = mirrors
+            .machine
             .existing(name)
             .await
             .ok()
-            .filter(|one| !one.is_mirrored() && !shared.has_replica_of(name))?;
+            .filter(|one| !one.is_mirrored() && !mirrors.has_replica_of(name))?;
         all.insert(
             name.clone(),
             found
@@ -178,33 +179,31 @@ fn pattern_of(path: &Path) -> String {
 
 /// Restores the changed paths into a partial copy, apart from the files that an earlier call has left there.
 async fn fetch(
+    standbys: &Standbys,
     restic: Restic<'_>,
     id: &str,
     volumes: &[SavedVolume],
     found: &Differences,
 ) -> Result<Option<LocalVolume>, CopyFailure> {
-    let (shared, name, label) = (
-        restic.0,
-        partial_name(volumes),
-        format!("differences of {id}"),
-    );
-    let is_continued = restoring::fetched(shared, volumes).await? == Some(label.clone());
+    let machine = &*standbys.machine;
+    let (name, label) = (partial_name(volumes), format!("differences of {id}"));
+    let is_continued = restoring::fetched(standbys, volumes).await? == Some(label.clone());
     if !is_continued {
         // This fails if no earlier attempt has left files.
-        let _ = shared.engine.remove_volume(&name).await;
+        let _ = machine.engine.remove_volume(&name).await;
     }
     let labels = HashMap::from_iter(
         volumes
             .first()
             .map(|one| (PARTIAL_LABEL.to_owned(), one.volume.service.clone())),
     );
-    let partial = shared
+    let partial = machine
         .engine
         .create_volume(&name, labels)
         .await
-        .map_err(|refusal| shared.engine_failure(refusal))?;
+        .map_err(|refusal| machine.engine_failure(refusal))?;
     let (failure, note, top) = (
-        |error| shared.file_failure(&name, &error),
+        |error| machine.file_failure(&name, &error),
         partial.data.join(FETCHED),
         partial.data.clone(),
     );
@@ -234,7 +233,7 @@ async fn fetch(
         ]);
         run.arguments
             .extend(missing.iter().map(|path| pattern_of(path)));
-        let _turn = shared.budget.urgent().await;
+        let _turn = machine.budget.urgent().await;
         restic.run(run).await?;
     }
     if missing
@@ -251,14 +250,14 @@ async fn fetch(
 
 /// In the keepers' history, the present data costs only what has changed since their last snapshot.
 async fn set_aside(
-    shared: &Shared,
+    copying: &Copying,
     repository: &str,
     slot: &str,
     volumes: &[SavedVolume],
 ) -> SnapshotResult {
-    if shared.uses_standbys() {
+    if copying.machine.uses_standbys() {
         let copies = taking::next_copies(
-            shared,
+            copying,
             crate::standbys::slot_of(repository),
             Some(Purpose::SetAside),
             None,
@@ -272,7 +271,7 @@ async fn set_aside(
             return Ok(Some(snapshot));
         }
     }
-    replacing::set_aside(shared, slot, volumes, true).await
+    replacing::set_aside(&copying.snapshots, slot, volumes, true).await
 }
 
 async fn rewrite(

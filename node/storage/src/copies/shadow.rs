@@ -47,17 +47,21 @@ impl ReservedVolumes<'_> {
         else {
             return Ok(None);
         };
-        let shadow = Standby::at(self.shared.shadows_folder().join(first));
+        let shadow = Standby::at(self.snapshots.machine.shadows_folder().join(first));
         let (bytes, entries) = shadow.round().map_or((now.bytes, now.entries), |round| {
             (now.bytes.saturating_sub(round.bytes), 0)
         });
-        if !has_room(&self.shared.data_dir, bytes, entries) {
+        if !has_room(&self.snapshots.machine.data_dir, bytes, entries) {
             return Ok(None);
         }
         let name = format!("shadow/{first}");
-        let lock = self.shared.standby(&name).await?.lock_index().await;
-        let mut session =
-            Session::new(self.shared, &name, self.volumes.clone(), Default::default());
+        let lock = self.snapshots.lock_shadow(first).await;
+        let mut session = Session::new(
+            &self.snapshots.machine,
+            &name,
+            self.volumes.clone(),
+            Default::default(),
+        );
         session.connect_here(shadow.clone(), lock).await?;
         session.catch_up().await?;
         self.complete(&mut session, limit).await?;

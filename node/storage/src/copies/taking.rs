@@ -7,7 +7,6 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-
 use shoal_api_types::jobs::Purpose;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
@@ -18,12 +17,14 @@ use shoal_scheduler::{
 };
 use tokio::{sync::oneshot, time::timeout};
 
+use super::Copying;
 use crate::{
-    Shared,
     care::Care,
-    locked, repository,
-    snapshots::pausing::ReservedVolumes,
-    standbys::{history, replacing, session::Session, slot_of},
+    locked,
+    machine::Machine,
+    repository,
+    snapshots::{Snapshots, pausing::ReservedVolumes},
+    standbys::{Standbys, history, replacing, session::Session, slot_of},
     wire,
 };
 
@@ -62,12 +63,13 @@ struct Waiting {
 
 /// Asks the peer for a round of copies. `None`: it makes none, for example because no keeper is up.
 pub(crate) async fn next_copies(
-    shared: &Shared,
+    copying: &Copying,
     slot: &str,
     purpose: Option<Purpose>,
     seat: Option<wire::Seat>,
 ) -> Option<Vec<(NodeId, SnapshotResult)>> {
-    let view = shared.view.borrow().clone();
+    let machine = &*copying.machine;
+    let view = machine.view.borrow().clone();
     let is_alone = view
         .nodes
         .values()
@@ -77,11 +79,11 @@ pub(crate) async fn next_copies(
         .services
         .values()
         .any(|one| one.spec.name == service && one.spec.copies().is_none());
-    if is_alone || (has_none && shared.home_of(slot).is_none()) {
+    if is_alone || (has_none && machine.home_of(slot).is_none()) {
         return None;
     }
     let (reply, mut results) = oneshot::channel();
-    locked(&shared.taking.requests).insert(
+    locked(&copying.taking.requests).insert(
         slot.to_owned(),
         Waiting {
             purpose,
@@ -89,12 +91,12 @@ pub(crate) async fn next_copies(
             reply,
         },
     );
-    shared.tell(Finding::CopyWanted(slot.to_owned())).await;
+    machine.tell(Finding::CopyWanted(slot.to_owned())).await;
     loop {
-        let was_idle = shared.tickets.is_idle();
+        let was_idle = copying.tickets.is_idle();
         match timeout(BEGIN_TIME_MAX, &mut results).await {
             Ok(results) => return results.ok(),
-            Err(_) if was_idle && locked(&shared.taking.requests).remove(slot).is_some() => {
+            Err(_) if was_idle && locked(&copying.taking.requests).remove(slot).is_some() => {
                 return None;
             }
             Err(_) => {}
@@ -104,36 +106,37 @@ pub(crate) async fn next_copies(
 
 /// `jobs` differ only in their keepers, and are not empty.
 pub(super) async fn take(
-    shared: &Shared,
+    copying: &Copying,
     jobs: &[SnapshotJob],
     settings: &Copies,
 ) -> Vec<SnapshotResult> {
+    let machine = &*copying.machine;
     let slot = &jobs[0].slot;
-    let request = locked(&shared.taking.requests)
+    let request = locked(&copying.taking.requests)
         .remove(slot)
         .filter(|one| !one.reply.is_closed());
     if request.is_none()
-        && let Some(cost) = shared.taking.quiet.look(shared, jobs, settings).await
+        && let Some(cost) = copying.taking.quiet.look(machine, jobs, settings).await
     {
-        shared.tell(Finding::Cost(slot.clone(), cost)).await;
-        report_unchanged(shared, jobs, settings, true);
+        machine.tell(Finding::Cost(slot.clone(), cost)).await;
+        report_unchanged(copying, jobs, settings, true);
         return vec![Ok(None); jobs.len()];
     }
-    let (taken, pause, burden) = match reserve(shared, &jobs[0]).await {
+    let (taken, pause, burden) = match reserve(&copying.snapshots, &jobs[0]).await {
         Ok(mut subject) => {
             subject.seat = request.as_ref().and_then(|one| one.seat.clone());
-            subject.is_awaited = shared.has_planned_work(slot)
+            subject.is_awaited = machine.has_planned_work(slot)
                 && subject.writers().await.is_ok_and(|all| all.is_empty());
-            let taken = take_now(&subject, jobs, settings, request.as_ref()).await;
+            let taken = take_now(copying, &subject, jobs, settings, request.as_ref()).await;
             let is_unchanged = taken
                 .as_ref()
                 .is_ok_and(|all| all.iter().all(|one| matches!(one, Ok(None))));
             let (cost, fingerprint) = locked(&subject.last_round).unzip();
             let unchanged = is_unchanged.then(|| (subject.volumes.clone(), fingerprint.flatten()));
-            shared.taking.quiet.note(jobs, unchanged);
-            report_unchanged(shared, jobs, settings, is_unchanged);
+            copying.taking.quiet.note(jobs, unchanged);
+            report_unchanged(copying, jobs, settings, is_unchanged);
             if let Some(cost) = cost {
-                shared.tell(Finding::Cost(slot.clone(), cost)).await;
+                machine.tell(Finding::Cost(slot.clone(), cost)).await;
             }
             let pause = *locked(&subject.paused_for);
             (taken, pause, subject.take_burden())
@@ -142,29 +145,34 @@ pub(super) async fn take(
     };
     let results = taken.unwrap_or_else(|failure| vec![Err(failure); jobs.len()]);
     tracing::debug!(%slot, ?pause, ?burden, "a round of copies has ended");
-    shared.tell(Finding::Paused(slot.clone(), burden)).await;
+    machine.tell(Finding::Paused(slot.clone(), burden)).await;
     if !pause.is_zero() && pause >= settings.pause_max && results.iter().any(Result::is_err) {
-        shared.tell(Finding::PausedTooLong(slot.clone())).await;
+        machine.tell(Finding::PausedTooLong(slot.clone())).await;
     }
     if let Some(request) = request {
-        reply(shared, request, jobs, results.clone()).await;
+        reply(&copying.standbys, request, jobs, results.clone()).await;
     }
     let mut failures = results.iter().filter_map(|result| result.as_ref().err());
     if failures.any(may_be_of_disk) {
         let names = jobs[0].volumes.iter().map(|one| one.volume.name.clone());
-        crate::watching::look_for_bad_files(shared, names.collect()).await;
+        crate::watching::look_for_bad_files(&copying.watching, names.collect()).await;
     }
     results
 }
 
 /// Tells all nodes whether the copies are up to date. That is a write to all disks, so a short lull does not count.
-fn report_unchanged(shared: &Shared, jobs: &[SnapshotJob], settings: &Copies, is_unchanged: bool) {
+fn report_unchanged(
+    copying: &Copying,
+    jobs: &[SnapshotJob],
+    settings: &Copies,
+    is_unchanged: bool,
+) {
     let slot = &jobs[0].slot;
     let name = jobs
         .iter()
         .find_map(repository_of)
-        .filter(|_| is_unchanged && shared.taking.quiet.has_lasted(slot, settings.every / 2));
-    shared.update_report(|report| {
+        .filter(|_| is_unchanged && copying.taking.quiet.has_lasted(slot, settings.every / 2));
+    copying.machine.update_report(|report| {
         report.unchanged.retain(|other| slot_of(other) != slot);
         report.unchanged.extend(name.map(str::to_owned));
     });
@@ -192,12 +200,12 @@ fn may_be_of_disk(failure: &CopyFailure) -> bool {
 
 /// Reserves the volumes of a job.
 async fn reserve<'a>(
-    shared: &'a Shared,
+    snapshots: &'a Snapshots,
     job: &SnapshotJob,
 ) -> Result<ReservedVolumes<'a>, CopyFailure> {
     let mut names = Vec::new();
     for one in &job.volumes {
-        match shared.volume(&one.volume.name).await {
+        match snapshots.machine.volume(&one.volume.name).await {
             Ok(None) if one.is_former => continue,
             Ok(Some(found)) if one.is_former && !found.contents().exists() => continue,
             Ok(Some(found)) => replacing::note_copied(&found.data),
@@ -205,7 +213,7 @@ async fn reserve<'a>(
         }
         names.push(one.volume.name.clone());
     }
-    ReservedVolumes::reserve(shared, &names, WAIT_MAX).await
+    ReservedVolumes::reserve(snapshots, &names, WAIT_MAX).await
 }
 
 /// Waits until a set-up that no health check tells of seems over.
@@ -218,7 +226,7 @@ async fn await_setup(subject: &ReservedVolumes<'_>, job: &SnapshotJob) -> Result
         && job.volumes.iter().all(is_new);
     let (began, mut entries) = (Instant::now(), None);
     while is_first && began.elapsed() < SETUP_WAIT_MAX {
-        let now = Session::survey(subject.shared, subject.volumes.clone()).await?;
+        let now = Session::survey(&subject.snapshots.machine, subject.volumes.clone()).await?;
         if now.fingerprint.is_some() || entries.replace(now.entries) == Some(now.entries) {
             break;
         }
@@ -235,25 +243,27 @@ fn keeper_of(job: &SnapshotJob) -> Option<NodeId> {
 }
 
 /// The name of the standbys, or of the repositories, that get these copies.
-async fn name_of(shared: &Shared, jobs: &[SnapshotJob]) -> Result<String, CopyFailure> {
+async fn name_of(snapshots: &Snapshots, jobs: &[SnapshotJob]) -> Result<String, CopyFailure> {
     let slot = &jobs[0].slot;
     Ok(match jobs.iter().find_map(repository_of) {
         // Without its service, nothing says whether the data has the key of a zone.
-        Some(name) if shared.home_of(name).is_none() && slot_of(name) == slot => name.to_owned(),
-        _ => format!("{}/{slot}", shared.current_key(slot).await?),
+        Some(name) if snapshots.machine.home_of(name).is_none() && slot_of(name) == slot => {
+            name.to_owned()
+        }
+        _ => format!("{}/{slot}", snapshots.current_key(slot).await?),
     })
 }
 
 /// The jobs whose keepers are back after an interruption. The peer would ask other machines, which need all the data.
 async fn worth_repeating(
-    shared: &Shared,
+    machine: &Machine,
     jobs: &[SnapshotJob],
     done: &BTreeMap<NodeId, SnapshotResult>,
 ) -> Vec<SnapshotJob> {
     let was_interrupted =
         |node| matches!(done.get(&node), Some(Err(failure)) if failure.is_interruption);
     let is_up = |job: &SnapshotJob| {
-        let view = shared.view.borrow();
+        let view = machine.view.borrow();
         let keeper = keeper_of(job).and_then(|node| view.nodes.get(&node));
         keeper.is_some_and(|node| node.status == NodeStatus::Ready)
     };
@@ -276,36 +286,51 @@ async fn worth_repeating(
 }
 
 async fn take_now(
+    copying: &Copying,
     subject: &ReservedVolumes<'_>,
     jobs: &[SnapshotJob],
     settings: &Copies,
     request: Option<&Waiting>,
 ) -> Result<Vec<SnapshotResult>, CopyFailure> {
-    let shared = subject.shared;
+    let machine = &*copying.machine;
     let care = Care::of(Some(settings.clone()), Duration::ZERO);
-    let name = name_of(shared, jobs).await?;
+    let name = name_of(&copying.snapshots, jobs).await?;
     // The parts of a user's snapshot wait for each other.
     let is_routine = request.is_none() && !subject.is_awaited;
     let _turn = match is_routine {
         true => {
             await_setup(subject, &jobs[0]).await?;
-            shared.budget.round().await
+            machine.budget.round().await
         }
         false => None,
     };
-    if is_routine && shared.uses_standbys() {
-        super::lagging::catch_up(subject, &name, jobs, &care, settings.every).await;
+    if is_routine && machine.uses_standbys() {
+        super::lagging::catch_up(
+            &copying.standbys,
+            subject,
+            &name,
+            jobs,
+            &care,
+            settings.every,
+        )
+        .await;
     }
-    let mut done = match shared.uses_standbys() {
-        true => subject.round(&name, jobs, &care, request.is_some()).await?,
+    let mut done = match machine.uses_standbys() {
+        true => {
+            subject
+                .round(&copying.standbys, &name, jobs, &care, request.is_some())
+                .await?
+        }
         false => Default::default(),
     };
     let again = match request {
         Some(_) => Vec::new(),
-        None => worth_repeating(shared, jobs, &done).await,
+        None => worth_repeating(machine, jobs, &done).await,
     };
     if !again.is_empty() {
-        let repeated = subject.round(&name, &again, &care, false).await;
+        let repeated = subject
+            .round(&copying.standbys, &name, &again, &care, false)
+            .await;
         done.extend(repeated.unwrap_or_default());
     }
     let mut rest = jobs.to_vec();
@@ -314,10 +339,10 @@ async fn take_now(
         *locked(&subject.last_round) = None;
         let _turn = match request {
             Some(_) => None,
-            None => Some(shared.budget.packed.acquire().await),
+            None => Some(machine.budget.packed.acquire().await),
         };
         let purpose = request.and_then(|one| one.purpose);
-        let results = super::packed::take(subject, &name, &rest, &care, purpose).await;
+        let results = super::packed::take(copying, subject, &name, &rest, &care, purpose).await;
         let results = results.unwrap_or_else(|failure| vec![Err(failure); rest.len()]);
         done.extend(rest.iter().filter_map(keeper_of).zip(results));
     }
@@ -329,7 +354,7 @@ async fn take_now(
 
 /// Gives a user the copies of a round, as snapshots if they have a purpose.
 async fn reply(
-    shared: &Shared,
+    standbys: &Standbys,
     request: Waiting,
     jobs: &[SnapshotJob],
     results: Vec<SnapshotResult>,
@@ -342,7 +367,7 @@ async fn reply(
                     keeper,
                     match result {
                         Ok(Some(copy)) if purpose.is_some() => {
-                            history::as_snapshot(shared, keeper, &copy, purpose)
+                            history::as_snapshot(standbys, keeper, &copy, purpose)
                                 .await
                                 .map(Some)
                         }

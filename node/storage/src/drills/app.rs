@@ -13,7 +13,7 @@ use shoal_scheduler::{
 };
 
 use super::Halt;
-use crate::{Shared, inquiries::Inquiry};
+use crate::machine::{Machine, inquiries::Inquiry};
 
 pub(super) struct App {
     pub(super) name: String,
@@ -37,11 +37,11 @@ pub(super) fn name_of(spec: &ServiceSpec) -> Option<&str> {
 
 impl App {
     pub(super) async fn find(
-        shared: &Shared,
+        machine: &Machine,
         name: &str,
         source: DrillSource,
     ) -> Result<Self, Halt> {
-        let (view, name) = (shared.view.borrow().clone(), harmless(name));
+        let (view, name) = (machine.view.borrow().clone(), harmless(name));
         let services = Vec::from_iter(
             view.services
                 .values()
@@ -53,7 +53,7 @@ impl App {
                 "there is no running app {name:.100}: see shoal status"
             )));
         }
-        let cluster = shared.inquire(Inquiry::Capacity).await.unwrap_or_default();
+        let cluster = machine.inquire(Inquiry::Capacity).await.unwrap_or_default();
         let mut app = Self {
             name,
             source,
@@ -112,7 +112,7 @@ impl App {
         })
     }
 
-    pub(super) fn check_room(&self, shared: &Shared) -> Result<(), Halt> {
+    pub(super) fn check_room(&self, machine: &Machine) -> Result<(), Halt> {
         let is_unmeasured = |id| {
             self.parts()
                 .flat_map(|part| &part.slots)
@@ -128,7 +128,7 @@ impl App {
             .map(|part| part.footprint.memory)
             .chain(unmeasured)
             .fold(0, u64::saturating_add);
-        let (room, me) = (self.cluster.room_on(shared.me()), shared.own_name());
+        let (room, me) = (self.cluster.room_on(machine.me()), machine.own_name());
         if needed <= room {
             return Ok(());
         }
@@ -140,15 +140,15 @@ impl App {
     }
 
     /// Says so if a failover would not bring the app to this machine.
-    pub(super) fn doubt(&self, shared: &Shared) -> Option<String> {
-        let (me, name) = (shared.me(), &self.name);
+    pub(super) fn doubt(&self, machine: &Machine) -> Option<String> {
+        let (me, name) = (machine.me(), &self.name);
         let is_barred = self
             .parts()
             .any(|part| part.at != Some(me) && !part.targets.contains(&me));
         is_barred.then(|| {
             format!(
                 "{} may not take {name} over: see shoal status",
-                shared.own_name()
+                machine.own_name()
             )
         })
     }
@@ -173,7 +173,7 @@ impl App {
     }
 
     /// A failover needs the memory, the disk and the standby.
-    pub(super) async fn until_machine_fails(&self, shared: &Shared) {
+    pub(super) async fn until_machine_fails(&self, machine: &Machine) {
         let has_died = |now: &ClusterView| {
             let mut ready = self
                 .view
@@ -187,9 +187,9 @@ impl App {
             })
         };
         let is_urgent = |step| matches!(step, Step::LastCopy | Step::Restore | Step::TakeOver);
-        let mut views = shared.view.clone();
+        let mut views = machine.view.clone();
         while !(has_died(&views.borrow_and_update())
-            || shared
+            || machine
                 .overview
                 .borrow()
                 .copied

@@ -9,51 +9,54 @@ use tokio::process::Command;
 
 use super::{Halt, app::App};
 use crate::{
-    Shared, backups,
+    backups,
     files::{self, SPARE_BYTES},
+    machine::Machine,
     schedule,
     snapshots::{
         raw_links,
         restic::{Restic, Run},
     },
+    standbys::Standbys,
 };
 
 /// Puts a folder for each volume into the target.
-pub(super) async fn fill(shared: &Shared, app: &App, target: &Path) -> Result<(), Halt> {
+pub(super) async fn fill(standbys: &Standbys, app: &App, target: &Path) -> Result<(), Halt> {
     match app.source {
-        DrillSource::Copy => from_standbys(shared, app, target).await,
-        DrillSource::Backup => from_backup(shared, app, target).await,
+        DrillSource::Copy => from_standbys(standbys, app, target).await,
+        DrillSource::Backup => from_backup(&standbys.machine, app, target).await,
     }
 }
 
 /// The machine's own apps keep a tenth of what is free.
-fn check_space(shared: &Shared, target: &Path, bytes: u64) -> Result<(), CopyFailure> {
+fn check_space(machine: &Machine, target: &Path, bytes: u64) -> Result<(), CopyFailure> {
     let free = files::free_bytes(&target.with_file_name("")).unwrap_or(0);
     let room = free.saturating_sub(SPARE_BYTES.max(free / 10));
     if bytes <= room {
         return Ok(());
     }
-    let ([bytes, room], me) = ([bytes, room].map(size_text), shared.own_name());
+    let ([bytes, room], me) = ([bytes, room].map(size_text), machine.own_name());
     Err(CopyFailure::interruption(format!(
         "no room for the drill: the data takes {bytes}, and the disk of {me} has room for {room}"
     )))
 }
 
-async fn from_standbys(shared: &Shared, app: &App, target: &Path) -> Result<(), Halt> {
+async fn from_standbys(standbys: &Standbys, app: &App, target: &Path) -> Result<(), Halt> {
+    let machine = &*standbys.machine;
     let mut done = Vec::new();
     for service in app
         .services
         .iter()
         .filter(|one| one.spec.copies().is_some())
     {
-        let view = shared.view.borrow().clone();
-        let copies = view.copies_near(shared.me(), service.id, Slot::Number(1));
-        let own = copies.and_then(|all| all.kept.iter().find(|copy| copy.node == shared.me()));
-        let name = own.and_then(|copy| shared.data.borrow().repositories.get(&copy.id).cloned());
+        let view = machine.view.borrow().clone();
+        let copies = view.copies_near(machine.me(), service.id, Slot::Number(1));
+        let own = copies.and_then(|all| all.kept.iter().find(|copy| copy.node == machine.me()));
+        let name = own.and_then(|copy| machine.data.borrow().repositories.get(&copy.id).cloned());
         let missing = || {
             Halt::Refused(format!(
                 "{} has no copy of {} yet",
-                shared.own_name(),
+                machine.own_name(),
                 service.spec.name
             ))
         };
@@ -61,16 +64,16 @@ async fn from_standbys(shared: &Shared, app: &App, target: &Path) -> Result<(), 
         if done.contains(&name) {
             continue;
         }
-        let held = shared.standby(&name).await?;
+        let held = standbys.standby(&name).await?;
         let source = held.files();
         if !source.exists() {
-            let me = shared.own_name();
+            let me = machine.own_name();
             return Err(Halt::Refused(format!(
                 "the copy on {me} is no standby: upgrade all machines, and free space there"
             )));
         }
-        held.read(shared, |round| async move {
-            check_space(shared, target, round.bytes)?;
+        held.read(machine, |round| async move {
+            check_space(machine, target, round.bytes)?;
             copy(&source, target).await
         })
         .await?;
@@ -101,11 +104,11 @@ async fn copy(source: &Path, target: &Path) -> Result<(), CopyFailure> {
         .ok_or_else(|| CopyFailure::lasting(complaint))
 }
 
-async fn from_backup(shared: &Shared, app: &App, target: &Path) -> Result<(), Halt> {
+async fn from_backup(machine: &Machine, app: &App, target: &Path) -> Result<(), Halt> {
     let none =
         || Halt::Refused("there is no scheduled backup yet: see shoal backup schedule".to_owned());
-    let (_, schedule) = schedule::current(shared).ok_or_else(none)?;
-    let restic = Restic(shared, &schedule.repository);
+    let (_, schedule) = schedule::current(machine).ok_or_else(none)?;
+    let restic = Restic(machine, &schedule.repository);
     let newest = backups::list(restic)
         .await?
         .into_iter()
@@ -138,7 +141,7 @@ async fn from_backup(shared: &Shared, app: &App, target: &Path) -> Result<(), Ha
                 ]))
                 .await?;
             let size: serde_json::Value = serde_json::from_slice(&size).unwrap_or_default();
-            check_space(shared, target, size["total_size"].as_u64().unwrap_or(0))?;
+            check_space(machine, target, size["total_size"].as_u64().unwrap_or(0))?;
             restic
                 .run(Run::of([
                     "restore",

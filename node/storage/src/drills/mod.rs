@@ -28,8 +28,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::app::App;
 use crate::{
-    Shared, files,
-    inquiries::Inquiry,
+    files,
+    machine::{Machine, inquiries::Inquiry},
+    standbys::Standbys,
     wire::{self, Request},
 };
 
@@ -40,13 +41,25 @@ const LAST_REQUEST: Duration = Duration::from_secs(2);
 
 const TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
 
-/// Held during a drill.
-#[derive(Default)]
-pub(crate) struct Drilling(tokio::sync::Mutex<()>);
+/// The drills on this machine.
+pub(crate) struct Drills {
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) standbys: Arc<Standbys>,
+    /// Held during a drill.
+    turn: tokio::sync::Mutex<()>,
+}
 
-impl Drilling {
+impl Drills {
+    pub(crate) fn new(standbys: &Arc<Standbys>) -> Self {
+        Self {
+            machine: standbys.machine.clone(),
+            standbys: standbys.clone(),
+            turn: Default::default(),
+        }
+    }
+
     pub(crate) fn is_under_way(&self) -> bool {
-        self.0.try_lock().is_err()
+        self.turn.try_lock().is_err()
     }
 }
 
@@ -85,15 +98,15 @@ impl From<SandboxError> for Halt {
 
 /// Does a [`DataJob::Drill`]. If the future is dropped, the drill ends, and is cleared away all the same.
 pub(crate) async fn run(
-    shared: &Arc<Shared>,
+    drills: &Arc<Drills>,
     name: String,
     source: DrillSource,
     is_here: bool,
 ) -> Result<DrillReport, CopyFailure> {
-    let app = App::find(shared, &name, source).await?;
-    if !is_here && app.standby != shared.me() {
+    let app = App::find(&drills.machine, &name, source).await?;
+    if !is_here && app.standby != drills.machine.me() {
         return wire::ask(
-            shared,
+            &drills.machine,
             app.standby,
             &Request::DataJob(DataJob::Drill {
                 app: name,
@@ -103,9 +116,10 @@ pub(crate) async fn run(
         )
         .await;
     }
-    let (own, stop) = (shared.clone(), shared.stop.child_token());
+    let (own, stop) = (drills.clone(), drills.machine.stop.child_token());
     let _ends = stop.clone().drop_guard();
-    let drill = shared
+    let drill = drills
+        .machine
         .threads
         .spawn(async move { run_here(&own, &app, &stop).await });
     Ok(drill
@@ -114,49 +128,52 @@ pub(crate) async fn run(
 }
 
 async fn run_here(
-    shared: &Shared,
+    drills: &Drills,
     app: &App,
     stop: &CancellationToken,
 ) -> Result<DrillReport, Halt> {
     let interrupted = || Halt::Refused("the drill was interrupted".to_owned());
-    let turn = stop.run_until_cancelled(timeout(TURN_WAIT_MAX, shared.drilling.0.lock()));
+    let turn = stop.run_until_cancelled(timeout(TURN_WAIT_MAX, drills.turn.lock()));
     let turn = turn.await.ok_or_else(interrupted)?;
     let _alone = turn.map_err(|_| {
         Halt::Refused(format!(
             "another drill is under way on {}",
-            shared.own_name()
+            drills.machine.own_name()
         ))
     })?;
-    app.check_room(shared)?;
-    let folder = folder(shared).await?;
-    clear(shared, &folder).await?;
+    app.check_room(&drills.machine)?;
+    let folder = folder(&drills.machine).await?;
+    clear(&drills.machine, &folder).await?;
     let mut report = DrillReport::default();
     let result = tokio::select! {
-        result = attempt(shared, app, &folder, &mut report) => result,
+        result = attempt(&drills.standbys, app, &folder, &mut report) => result,
         () = sleep(TIME_MAX) => Err(Halt::Data("its images and data have not arrived within 12 hours".to_owned())),
         () = stop.cancelled() => Err(interrupted()),
-        () = app.until_machine_fails(shared) => Err(Halt::Refused("the drill has ended, because a machine has failed".to_owned())),
+        () = app.until_machine_fails(&drills.machine) => Err(Halt::Refused("the drill has ended, because a machine has failed".to_owned())),
     };
     if matches!(result, Err(Halt::Refused(_))) {
         sleep(LAST_REQUEST).await;
     }
-    if let Err(error) = clear(shared, &folder).await {
+    if let Err(error) = clear(&drills.machine, &folder).await {
         tracing::warn!(%error, "can't clear a drill away: trying again later");
     }
     for (_, task) in app.tasks() {
-        shared.inquire::<()>(|_| Inquiry::Release(task)).await;
+        drills
+            .machine
+            .inquire::<()>(|_| Inquiry::Release(task))
+            .await;
     }
     if let Err(refusal @ Halt::Refused(_)) = result {
         return Err(refusal);
     }
-    report.drill = record(shared, app, result).await;
-    report.notes.extend(app.doubt(shared));
+    report.drill = record(&drills.machine, app, result).await;
+    report.notes.extend(app.doubt(&drills.machine));
     Ok(report)
 }
 
 /// Returns how long the app has needed to start.
 async fn attempt(
-    shared: &Shared,
+    standbys: &Standbys,
     app: &App,
     folder: &Path,
     report: &mut DrillReport,
@@ -166,9 +183,9 @@ async fn attempt(
         .map_err(|error| Halt::Refused(format!("can't create {}: {error}", folder.display())))?;
     // A copy also brings the rights of its top folder.
     let copies = folder.join("volumes");
-    let sandbox = shared.engine.sandbox(copies.clone())?;
-    let mut services = starting::prepare(shared, app, &sandbox).await?;
-    data::fill(shared, app, &copies).await?;
+    let sandbox = standbys.machine.engine.sandbox(copies.clone())?;
+    let mut services = starting::prepare(&standbys.machine, app, &sandbox).await?;
+    data::fill(standbys, app, &copies).await?;
     sandbox.create_network().await?;
     let result = starting::start(&sandbox, &mut services).await;
     report.notes = services.iter().flat_map(starting::Service::notes).collect();
@@ -179,10 +196,10 @@ async fn attempt(
 }
 
 /// Tells all nodes the result.
-async fn record(shared: &Shared, app: &App, result: Result<Duration, Halt>) -> Drill {
-    let mut drill = last_drill(shared, &app.name, app.source).unwrap_or_default();
+async fn record(machine: &Machine, app: &App, result: Result<Duration, Halt>) -> Drill {
+    let mut drill = last_drill(machine, &app.name, app.source).unwrap_or_default();
     (drill.app, drill.service, drill.source) = (app.name.clone(), app.services[0].id, app.source);
-    (drill.node, drill.at) = (shared.own_name(), wall_time::now().as_secs());
+    (drill.node, drill.at) = (machine.own_name(), wall_time::now().as_secs());
     match result {
         Ok(start) => {
             (drill.failure, drill.passed_at, drill.start) =
@@ -191,12 +208,14 @@ async fn record(shared: &Shared, app: &App, result: Result<Duration, Halt>) -> D
         Err(halt) => drill.failure = Some(harmless(&format!("{:.400}", halt.to_string()))),
     }
     tracing::info!(app = %app.name, source = %app.source, failure = drill.failure, "a drill has ended");
-    shared.tell(Finding::Drilled(Box::new(drill.clone()))).await;
+    machine
+        .tell(Finding::Drilled(Box::new(drill.clone())))
+        .await;
     drill
 }
 
-fn last_drill(shared: &Shared, app: &str, source: DrillSource) -> Option<Drill> {
-    shared
+fn last_drill(machine: &Machine, app: &str, source: DrillSource) -> Option<Drill> {
+    machine
         .overview
         .borrow()
         .drills
@@ -206,19 +225,19 @@ fn last_drill(shared: &Shared, app: &str, source: DrillSource) -> Option<Drill> 
 }
 
 /// It is on the disk for volumes, as the data would be after a failover.
-async fn folder(shared: &Shared) -> Result<PathBuf, Halt> {
-    Ok(shared
+async fn folder(machine: &Machine) -> Result<PathBuf, Halt> {
+    Ok(machine
         .engine_folder()
         .await
         .ok_or(SandboxError::NoEngine)?
         .join("shoal-drill"))
 }
 
-async fn clear(shared: &Shared, folder: &Path) -> Result<(), Halt> {
+async fn clear(machine: &Machine, folder: &Path) -> Result<(), Halt> {
     if !folder.exists() {
         return Ok(());
     }
-    shared.engine.sandbox(folder.to_owned())?.clear().await?;
+    machine.engine.sandbox(folder.to_owned())?.clear().await?;
     let path = folder.to_owned();
     let removed = files::blocking(move || fs::remove_dir_all(path)).await;
     removed.map_err(|error| Halt::Refused(format!("can't remove {}: {error}", folder.display())))

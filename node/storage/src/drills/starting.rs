@@ -13,7 +13,7 @@ use shoal_scheduler::{
 use tokio::time::{Instant, sleep};
 
 use super::{Halt, app::App};
-use crate::{Shared, inquiries::Inquiry};
+use crate::machine::{Machine, inquiries::Inquiry};
 
 const PACE: Duration = Duration::from_millis(500);
 /// Without a health check, a service must keep running for so long after all have started.
@@ -50,14 +50,14 @@ fn unable(spec: &ServiceSpec, error: SandboxError) -> Halt {
 
 /// Gets the images, secrets and configs.
 pub(super) async fn prepare(
-    shared: &Shared,
+    machine: &Machine,
     app: &App,
     sandbox: &Sandbox,
 ) -> Result<Vec<Service>, Halt> {
     let own = app
         .view
         .nodes
-        .get(&shared.me())
+        .get(&machine.me())
         .map_or("", |node| &node.facts.architecture);
     let mut all = Vec::new();
     for (service, task) in Vec::from_iter(app.tasks()) {
@@ -75,7 +75,7 @@ pub(super) async fn prepare(
                 format!("has no image for this machine's architecture, {own}"),
             ));
         }
-        let launch = shared
+        let launch = machine
             .inquire(|reply| Inquiry::Assignment(service.id, task, reply))
             .await;
         let launch = launch.ok_or_else(|| Halt::Refused(format!("{} was removed", spec.name)))?;

@@ -5,6 +5,7 @@ pub(crate) mod watched;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -13,7 +14,7 @@ use shoal_scheduler::task::FileId;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use crate::{Shared, Storage};
+use crate::{Storage, machine::Machine};
 
 /// How long a command waits until an edit has reached the tasks.
 const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(5);
@@ -22,48 +23,63 @@ const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct Applied(tokio::sync::watch::Sender<BTreeSet<String>>);
 
+/// The edits of mounted files.
+pub(crate) struct Edits {
+    pub(crate) machine: Arc<Machine>,
+    applied_edits: Applied,
+    watched_mounts: publishing::WatchedMounts,
+}
+
+impl Edits {
+    pub(crate) fn new(machine: &Arc<Machine>) -> Self {
+        Self {
+            machine: machine.clone(),
+            applied_edits: Default::default(),
+            watched_mounts: publishing::WatchedMounts::load(&machine.data_dir),
+        }
+    }
+}
+
 /// The newest bundle for each secret whose files were edited.
 pub type EditedFiles = BTreeMap<FileId, Zeroizing<Vec<u8>>>;
 
 impl Storage {
     /// Calls `apply` whenever this node can open other edits.
     pub fn follow_edits(&self, apply: impl Fn(EditedFiles) + Send + 'static) {
-        let (shared, mut views) = (self.0.clone(), self.0.view.clone());
+        let (edits, mut views) = (self.0.edits.clone(), self.0.machine.view.clone());
         let following = async move {
             views.mark_changed();
             while views.changed().await.is_ok() {
                 let view = views.borrow_and_update().clone();
-                let mut edits = Edit::current(&view);
-                edits.retain(|(_, secret)| secret.own_key.is_some() && secret.contents.is_some());
+                let mut current = Edit::current(&view);
+                current.retain(|(_, secret)| secret.own_key.is_some() && secret.contents.is_some());
                 let ids =
-                    BTreeSet::from_iter(edits.iter().map(|(_, secret)| secret.id.to_string()));
-                if *shared.applied_edits.0.borrow() != ids {
+                    BTreeSet::from_iter(current.iter().map(|(_, secret)| secret.id.to_string()));
+                if *edits.applied_edits.0.borrow() != ids {
                     apply(
-                        edits
+                        current
                             .iter()
                             .filter_map(|(edit, secret)| {
                                 Some((
                                     edit.source.secret.parse().ok()?,
-                                    shared.vault.open_view(secret).ok()?,
+                                    edits.machine.vault.open_view(secret).ok()?,
                                 ))
                             })
                             .collect(),
                     );
-                    shared.applied_edits.0.send_replace(ids);
+                    edits.applied_edits.0.send_replace(ids);
                 }
             }
         };
-        self.0
-            .threads
-            .spawn(self.0.stop.clone().run_until_cancelled_owned(following));
+        self.0.machine.spawn(following);
     }
 }
 
 /// Returns when this node's tasks have an edit, or after a few seconds.
-pub(crate) async fn arrival(shared: &Shared, secret: &str) {
+pub(crate) async fn arrival(edits: &Edits, secret: &str) {
     let _ = timeout(
         ARRIVAL_TIME_MAX,
-        shared
+        edits
             .applied_edits
             .0
             .subscribe()

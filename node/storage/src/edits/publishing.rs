@@ -51,8 +51,8 @@ impl Storage {
     /// Watches these mounts from now on. Their present files count as the newest.
     pub async fn watch_mounts(&self, sources: Vec<MountSource>) {
         let (mut all, view) = (
-            self.0.watched_mounts.0.lock().await,
-            self.0.view.borrow().clone(),
+            self.0.edits.watched_mounts.0.lock().await,
+            self.0.machine.view.borrow().clone(),
         );
         all.retain(|old| old.stays_beside(&sources, &view));
         all.extend(sources.into_iter().map(Watched::new));
@@ -67,10 +67,10 @@ impl Storage {
 
     async fn look_for_edits(&self, is_urgent: bool) {
         let (mut all, view) = (
-            self.0.watched_mounts.0.lock().await,
-            self.0.view.borrow().clone(),
+            self.0.edits.watched_mounts.0.lock().await,
+            self.0.machine.view.borrow().clone(),
         );
-        if self.0.is_locked() || !self.0.calls.is_manager(view.this_node) {
+        if self.0.machine.is_locked() || !self.0.machine.calls.is_manager(view.this_node) {
             return;
         }
         let mut has_changed = false;
@@ -106,7 +106,10 @@ impl Storage {
             }
         }
         if has_changed {
-            let (file, json) = (self.0.data_dir.join(FILE), serde_json::to_vec(&*all));
+            let (file, json) = (
+                self.0.machine.data_dir.join(FILE),
+                serde_json::to_vec(&*all),
+            );
             if let Err(error) = files::blocking(move || {
                 shoal_host::replace::replace(&file, &json?).map_err(io::Error::other)
             })
@@ -190,7 +193,7 @@ impl Storage {
         }
         let trouble = packed.is_none().then(|| format!(
             "{} on {} has become too large to travel, is empty, or has a link, so {} still sees its older files. To change that, type there: shoal compose up -d",
-            source.real_path.display(), self.0.own_name(), source.project
+            source.real_path.display(), self.0.machine.own_name(), source.project
         ));
         let labels = Edit::next(view, source.clone(), trouble).labels();
         let order = vault::order_for_managers(
@@ -199,7 +202,7 @@ impl Storage {
             labels.clone(),
             packed.map(Into::into).or(known)?,
         );
-        (self.0.order)(order.await.ok()?);
+        (self.0.machine.order)(order.await.ok()?);
         let stored = |view: &ClusterView| {
             view.secrets
                 .values()
@@ -208,10 +211,14 @@ impl Storage {
         };
         let _ = timeout(
             ARRIVAL_TIME_MAX,
-            self.0.view.clone().wait_for(|view| stored(view).is_some()),
+            self.0
+                .machine
+                .view
+                .clone()
+                .wait_for(|view| stored(view).is_some()),
         )
         .await;
-        let secret = stored(&self.0.view.borrow())?;
+        let secret = stored(&self.0.machine.view.borrow())?;
         let tasks = view.tasks.values().filter(|task| {
             let mounts_it = view
                 .services

@@ -21,7 +21,10 @@ use shoal_scheduler::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{PACE, drained::Drained};
-use crate::{Shared, Storage, reservation::Reservation};
+use crate::{
+    Storage,
+    machine::{Machine, reservation::Reservation},
+};
 
 /// The file beside the data of a volume that a user has sent to this machine.
 const CHOSEN: &str = "shoal-chosen";
@@ -29,8 +32,8 @@ const CHOSEN: &str = "shoal-chosen";
 const ANSWER_LASTS: Duration = Duration::from_secs(20);
 
 /// Records whether a user has chosen this machine for the data that has just arrived in a volume.
-pub(crate) async fn note_arrival(shared: &Shared, volume: &str, is_chosen: bool) {
-    if let Ok(found) = shared.existing(volume).await {
+pub(crate) async fn note_arrival(machine: &Machine, volume: &str, is_chosen: bool) {
+    if let Ok(found) = machine.existing(volume).await {
         let note = found.data.with_file_name(CHOSEN);
         // At worst, the data goes back to its folder.
         let _ = if is_chosen {
@@ -49,13 +52,16 @@ pub(crate) fn is_chosen(data: &Path) -> bool {
 type Answers = BTreeMap<String, (NodeId, Instant, bool)>;
 
 pub(super) async fn run(storage: &Storage) {
-    let shared = &storage.0;
-    let (mut drained, mut answers) = (Drained::new(&shared.data_dir), Answers::new());
+    let parts = &storage.0;
+    let (mut drained, mut answers) = (Drained::new(&parts.machine.data_dir), Answers::new());
     let mut told = BTreeMap::new();
     loop {
         sleep(PACE).await;
-        let view = shared.view.borrow().clone();
-        let (copied, mut all) = (shared.overview.borrow().copied.clone(), BTreeMap::new());
+        let view = parts.machine.view.borrow().clone();
+        let (copied, mut all) = (
+            parts.machine.overview.borrow().copied.clone(),
+            BTreeMap::new(),
+        );
         let away = copied
             .iter()
             .filter(|data| data.home != view.this_node.to_string());
@@ -73,7 +79,7 @@ pub(super) async fn run(storage: &Storage) {
         }
         if all != told {
             told.clone_from(&all);
-            shared.tell(Finding::Departures(all)).await;
+            parts.machine.tell(Finding::Departures(all)).await;
         }
     }
 }
@@ -85,7 +91,7 @@ async fn departure(
     data: &CopiedData,
     answers: &mut Answers,
 ) -> Option<Departure> {
-    let shared = &storage.0;
+    let parts = &storage.0;
     let home = data
         .home
         .parse()
@@ -96,17 +102,23 @@ async fn departure(
     let mut was_moved = false;
     for folder in &folders {
         let volume = folder.anchor.strip_prefix(Folder::ANCHORS)?;
-        let anchor = shared.existing(volume).await.ok()?;
+        let anchor = parts.machine.existing(volume).await.ok()?;
         // A failed return leaves a mark with its sender.
         was_moved = was_moved
             || CopyMark::of(&anchor.data)
                 .is_some_and(|mark| !mark.is_saved && mark.sent_by.is_none())
             || is_chosen_home(storage, home, volume, answers).await?;
     }
-    let mut writers = shared.engine.foreign_mounts().await.ok()?.into_iter();
-    let is_busy = shared.is_filling_standby(&data.name)
+    let mut writers = parts
+        .machine
+        .engine
+        .foreign_mounts()
+        .await
+        .ok()?
+        .into_iter();
+    let is_busy = parts.standbys.is_filling_standby(&data.name)
         || writers.any(|(_, path)| folders.iter().any(|folder| path.starts_with(&folder.path)))
-        || Reservation::of(shared, &data.volumes, Duration::ZERO)
+        || Reservation::of(&parts.machine, &data.volumes, Duration::ZERO)
             .await
             .is_err();
     Some(Departure {

@@ -23,7 +23,7 @@ use shoal_scheduler::{spec::Folder, view::ClusterView, volume::name_on_engine};
 use tokio::time::{sleep, timeout};
 
 use self::{notes::Notes, showing::Showing};
-use crate::{Shared, Storage, files};
+use crate::{Storage, files, machine::Machine};
 
 const PACE: Duration = Duration::from_secs(2);
 /// Changes of the cluster that come within this time are handled together.
@@ -40,8 +40,8 @@ struct OwnFolder {
 }
 
 /// The folders by the names of their anchors. Those of apps that are down may belong to other machines.
-fn own_folders(shared: &Shared, view: &ClusterView) -> BTreeMap<String, OwnFolder> {
-    let (data, mut all) = (shared.data.borrow().clone(), BTreeMap::new());
+fn own_folders(machine: &Machine, view: &ClusterView) -> BTreeMap<String, OwnFolder> {
+    let (data, mut all) = (machine.data.borrow().clone(), BTreeMap::new());
     for one in data
         .volumes
         .iter()
@@ -90,18 +90,18 @@ struct Tending {
 }
 
 pub(crate) async fn run(storage: &Storage) {
-    let shared = &storage.0;
+    let parts = &storage.0;
     let tending = async {
-        let (mut tending, mut data) = (Tending::default(), shared.data.subscribe());
+        let (mut tending, mut data) = (Tending::default(), parts.machine.data.subscribe());
         let mut released = BTreeSet::new();
         loop {
             let _ = timeout(PACE, data.changed()).await;
             sleep(PACE_MIN).await;
-            let view = shared.view.borrow().clone();
+            let view = parts.machine.view.borrow().clone();
             // Until then, the registry on the disk may be outdated, or empty.
             if view.nodes.contains_key(&view.this_node) {
-                tending.tend(shared, &view).await;
-                release_names(shared, &view, &mut released).await;
+                tending.tend(&parts.machine, &view).await;
+                release_names(&parts.machine, &view, &mut released).await;
             }
         }
     };
@@ -109,11 +109,11 @@ pub(crate) async fn run(storage: &Storage) {
 }
 
 impl Tending {
-    async fn tend(&mut self, shared: &Arc<Shared>, view: &ClusterView) {
-        let (own, mut covered) = (own_folders(shared, view), BTreeSet::new());
+    async fn tend(&mut self, machine: &Arc<Machine>, view: &ClusterView) {
+        let (own, mut covered) = (own_folders(machine, view), BTreeSet::new());
         let mut notes = BTreeMap::new();
         for (name, folder) in own {
-            let volume = shared.expected_volume(&name);
+            let volume = machine.expected_volume(&name);
             let real = volume.as_ref().and_then(LocalVolume::folder);
             let earlier = self.notes.path_of(&name);
             let Some(path) = folder.path.clone().or(earlier).or(real.clone()) else {
@@ -127,16 +127,16 @@ impl Tending {
             {
                 let done = match is_away {
                     true => cover_up(volume, &path, &real).await,
-                    false => settle(shared, volume, &real).await.map(|()| false),
+                    false => settle(machine, volume, &real).await.map(|()| false),
                 };
                 is_outdated |= done.is_err();
                 if self.checked(&real, done) {
                     covered.insert(real.clone());
                     let showing = self.shown.entry(real.clone()).or_default();
-                    is_outdated = !showing.follow(shared, (&name, folder.home), (&real, &path));
+                    is_outdated = !showing.follow(machine, (&name, folder.home), (&real, &path));
                 }
             }
-            let note = is_outdated.then(|| notes::text(&path, &shared.name_of(folder.home)));
+            let note = is_outdated.then(|| notes::text(&path, &machine.name_of(folder.home)));
             notes.insert(name, (path, note));
         }
         self.shown.retain(|real, _| covered.contains(real));
@@ -178,17 +178,17 @@ async fn cover_up(volume: LocalVolume, path: &Path, real: &Path) -> io::Result<b
 }
 
 /// Gives a folder the data that has returned, also if no task starts.
-async fn settle(shared: &Shared, volume: LocalVolume, real: &Path) -> io::Result<()> {
+async fn settle(machine: &Machine, volume: LocalVolume, real: &Path) -> io::Result<()> {
     let (asked, real) = (volume.clone(), real.to_owned());
-    let is_restoring = shared.apps().values().any(|app| app.operation.is_some());
+    let is_restoring = machine.apps().values().any(|app| app.operation.is_some());
     match !is_restoring && files::blocking(move || Ok(asked.has_arrived(&real))).await? {
-        true => shared.engine.settle_folder(volume).await,
+        true => machine.engine.settle_folder(volume).await,
         false => Ok(()),
     }
 }
 
 /// Takes Compose's names from the containers whose data has left. With `--volumes-from NAME`, a script would back up outdated files.
-async fn release_names(shared: &Shared, view: &ClusterView, released: &mut BTreeSet<String>) {
+async fn release_names(machine: &Machine, view: &ClusterView, released: &mut BTreeSet<String>) {
     let elsewhere = view
         .homes
         .iter()
@@ -201,7 +201,7 @@ async fn release_names(shared: &Shared, view: &ClusterView, released: &mut BTree
     }));
     released.retain(|name| names.contains(name));
     for name in &names - released {
-        if shared.engine.release_name(&name, view.this_node).await {
+        if machine.engine.release_name(&name, view.this_node).await {
             released.insert(name);
         }
     }

@@ -30,7 +30,8 @@ use tokio::{
 };
 
 use crate::{
-    Shared, files,
+    files,
+    machine::Machine,
     rsync::{CONFINE, Process},
     wire::{self, Call, Request},
 };
@@ -60,7 +61,7 @@ impl Showing {
     /// Keeps a session with the home of an anchor's data. Returns whether the folder shows that data. `real`: its `path` without links.
     pub(super) fn follow(
         &mut self,
-        shared: &Arc<Shared>,
+        machine: &Arc<Machine>,
         (volume, home): (&str, NodeId),
         (real, path): (&Path, &Path),
     ) -> bool {
@@ -73,10 +74,10 @@ impl Showing {
             }
             _ => {}
         }
-        let (shared, volume) = (shared.clone(), volume.to_owned());
+        let (machine, volume) = (machine.clone(), volume.to_owned());
         let (real, path) = (real.to_owned(), path.to_owned());
-        let work = shared.stop.clone().run_until_cancelled_owned(async move {
-            if let Err(failure) = show(&shared, (volume, home), real, path.clone()).await
+        let work = machine.stop.clone().run_until_cancelled_owned(async move {
+            if let Err(failure) = show(&machine, (volume, home), real, path.clone()).await
                 && !failure.is_interruption
             {
                 tracing::warn!(folder = %path.display(), error = %failure.reason, "a folder can't show the data that has moved away");
@@ -111,7 +112,7 @@ fn is_down(view: &ClusterView, node: NodeId) -> bool {
 }
 
 /// Starts a program that talks on its standard input and output.
-fn start(shared: &Shared, mut command: Command) -> Result<(UnixStream, Process), CopyFailure> {
+fn start(machine: &Machine, mut command: Command) -> Result<(UnixStream, Process), CopyFailure> {
     let connected = std::os::unix::net::UnixStream::pair().and_then(|(own, theirs)| {
         own.set_nonblocking(true)?;
         command.stdin(OwnedFd::from(theirs.try_clone()?));
@@ -119,7 +120,7 @@ fn start(shared: &Shared, mut command: Command) -> Result<(UnixStream, Process),
         UnixStream::from_std(own)
     });
     let own = connected.map_err(|error| CopyFailure::interruption(error.to_string()))?;
-    Ok((own, Process::start(&mut command, &shared.own_name())?))
+    Ok((own, Process::start(&mut command, &machine.own_name())?))
 }
 
 /// Returns when either side has ended. It does not pass that end on: see [`cover::end_live`].
@@ -132,16 +133,16 @@ async fn carry(program: &mut UnixStream, send: &mut SendStream, recv: &mut RecvS
 }
 
 async fn show(
-    shared: &Shared,
+    machine: &Machine,
     (volume, home): (String, NodeId),
     real: PathBuf,
     path: PathBuf,
 ) -> Result<(), CopyFailure> {
     // An agent that was killed leaves its mount.
     cover::end_live(&real);
-    let mut view = shared.view.clone();
+    let mut view = machine.view.clone();
     let _ = view.wait_for(|view| !is_down(view, home)).await;
-    let mut call = Call::open(shared, home, &Request::ShowFolder { volume }).await?;
+    let mut call = Call::open(machine, home, &Request::ShowFolder { volume }).await?;
     call.answer::<()>().await?;
     let options = files::blocking(|| mount::with_all_links(OPTIONS)).await;
     let options = options.map_err(|error| CopyFailure::lasting(error.to_string()))?;
@@ -149,7 +150,7 @@ async fn show(
     let names = format!("fsname={},subtype={}", cover::LIVE, cover::LIVE);
     command.arg("-f").arg(format!("-o{options},{names}"));
     command.arg(":/data").arg(&real);
-    let (mut socket, sshfs) = start(shared, command)?;
+    let (mut socket, sshfs) = start(machine, command)?;
     let (began, note) = (Instant::now(), super::notes::text(&path, &call.node));
     let mounted = Mounted {
         sshfs: Some(sshfs),
@@ -164,7 +165,7 @@ async fn show(
     match began.elapsed() < PACE * 4 && !cover::is_live(&mounted.real) {
         true => Err(CopyFailure::lasting(format!(
             "sshfs on {} or sftp-server on {} has ended at once",
-            shared.own_name(),
+            machine.own_name(),
             call.node
         ))),
         false => Ok(()),
@@ -173,18 +174,18 @@ async fn show(
 
 /// The files of an anchor whose home is this machine, and their inode.
 async fn live_files(
-    shared: &Shared,
+    machine: &Machine,
     from: NodeId,
     volume: &str,
 ) -> Result<(PathBuf, u64), CopyFailure> {
-    let me = shared.own_name();
-    let found = shared.expected_volume(volume).filter(|_| {
-        let data = shared.data.borrow();
-        (data.volumes.iter()).any(|one| one.node == shared.me() && one.name == volume)
+    let me = machine.own_name();
+    let found = machine.expected_volume(volume).filter(|_| {
+        let data = machine.data.borrow();
+        (data.volumes.iter()).any(|one| one.node == machine.me() && one.name == volume)
     });
     let not_here = || CopyFailure::interruption(format!("the data is not on {me}"));
     let found = found.ok_or_else(not_here)?;
-    if shared.is_locked() && !is_folder_of(&shared.view.borrow(), from, volume) {
+    if machine.is_locked() && !is_folder_of(&machine.view.borrow(), from, volume) {
         return Err(CopyFailure::lasting(crate::LOCKED.to_owned()));
     }
     let looking = files::blocking(move || {
@@ -204,7 +205,7 @@ fn is_folder_of(view: &ClusterView, node: NodeId, volume: &str) -> bool {
 
 /// Serves a session, until the data leaves this machine or a restore replaces it.
 pub(crate) async fn serve(
-    shared: &Shared,
+    machine: &Machine,
     from: NodeId,
     volume: &str,
     send: &mut SendStream,
@@ -212,11 +213,11 @@ pub(crate) async fn serve(
 ) {
     let starting = async {
         let (found, root) = (
-            live_files(shared, from, volume).await?,
-            shared.data_dir.join("volumes"),
+            live_files(machine, from, volume).await?,
+            machine.data_dir.join("volumes"),
         );
-        let program = server::sftp_server(&shared.own_name()).map_err(CopyFailure::lasting)?;
-        std::fs::create_dir_all(&root).map_err(|error| shared.file_failure(volume, &error))?;
+        let program = server::sftp_server(&machine.own_name()).map_err(CopyFailure::lasting)?;
+        std::fs::create_dir_all(&root).map_err(|error| machine.file_failure(volume, &error))?;
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", &format!("{CONFINE}\n{JAILED}")]);
         command.arg(root).arg(&found.0).arg(program);
@@ -225,7 +226,7 @@ pub(crate) async fn serve(
                 .iter()
                 .filter(|path| Path::new(path).exists()),
         );
-        Ok((start(shared, command)?, found))
+        Ok((start(machine, command)?, found))
     };
     let started: Result<_, CopyFailure> = starting.await;
     wire::answer(send, &started.as_ref().map(drop).map_err(Clone::clone)).await;
@@ -233,7 +234,7 @@ pub(crate) async fn serve(
         return;
     };
     let is_replaced = async {
-        while live_files(shared, from, volume)
+        while live_files(machine, from, volume)
             .await
             .is_ok_and(|now| now == found)
         {

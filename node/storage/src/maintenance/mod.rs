@@ -9,7 +9,7 @@ use std::{fs, path::Path, time::Duration};
 use shoal_host::boot_time;
 use shoal_scheduler::{
     maintenance::{Round, Step},
-    turn::{Action, Machine, Maintainer, Progress, Supply},
+    turn::{Action, Machine as MachineState, Maintainer, Progress, Supply},
     view::{ClusterView, NodeStatus},
 };
 use tokio::{
@@ -19,7 +19,7 @@ use tokio::{
 
 pub use self::{local_time::week_time, packages::PackageError};
 use self::{packages::Packages, upgrading::Upgrade};
-use crate::Shared;
+use crate::machine::Machine;
 
 const PACE: Duration = Duration::from_secs(3);
 const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(15);
@@ -42,7 +42,7 @@ enum StepError {
 }
 
 struct Driver<'a> {
-    shared: &'a Shared,
+    machine: &'a Machine,
     started_at: Instant,
     /// Why the last fetch has failed, and when.
     unfetched: Option<(String, Instant)>,
@@ -50,10 +50,10 @@ struct Driver<'a> {
     begun: Option<(Step, Result<Instant, String>)>,
 }
 
-pub(crate) async fn run(shared: &Shared) {
+pub(crate) async fn run(machine: &Machine) {
     let (mut maintainer, mut kept) = (Maintainer::default(), None);
     let mut driver = Driver {
-        shared,
+        machine,
         started_at: Instant::now(),
         unfetched: None,
         begun: None,
@@ -61,15 +61,15 @@ pub(crate) async fn run(shared: &Shared) {
     loop {
         sleep(PACE).await;
         let (view, data) = (
-            shared.view.borrow().clone(),
-            shared.overview.borrow().clone(),
+            machine.view.borrow().clone(),
+            machine.overview.borrow().clone(),
         );
         let report = data.maintenance.reports.get(&view.this_node);
         let step = report.and_then(|own| own.step.as_ref());
         let wanted = (Maintainer::kept_packages(&view, &data), step.cloned());
         if view.nodes.contains_key(&view.this_node) && kept.as_ref() != Some(&wanted) {
-            Packages::of(shared).keep_only(&wanted.0);
-            Upgrade::remove_ended(&shared.data_dir, step.map(|one| one.round));
+            Packages::of(machine).keep_only(&wanted.0);
+            Upgrade::remove_ended(&machine.data_dir, step.map(|one| one.round));
             kept = Some(wanted);
         }
         if view.spec.labels.is_empty() && report.is_none() {
@@ -77,10 +77,10 @@ pub(crate) async fn run(shared: &Shared) {
         }
         for action in maintainer.poll(&view, &data, &driver.machine(&view, step)) {
             match action {
-                Action::Record(finding) => shared.tell(finding).await,
+                Action::Record(finding) => machine.tell(finding).await,
                 Action::Fetch(hash) => driver.fetch(&hash).await,
                 Action::Begin(step) => {
-                    let begun = begin(shared, &step)
+                    let begun = begin(machine, &step)
                         .await
                         .map_err(|error| error.to_string());
                     driver.begun = Some((step, begun.map(|()| Instant::now())));
@@ -92,8 +92,8 @@ pub(crate) async fn run(shared: &Shared) {
 }
 
 impl Driver<'_> {
-    fn machine(&mut self, view: &ClusterView, step: Option<&Step>) -> Machine {
-        let mut machine = Machine::default();
+    fn machine(&mut self, view: &ClusterView, step: Option<&Step>) -> MachineState {
+        let mut machine = MachineState::default();
         (machine.now, machine.time) = (boot_time::now(), week_time());
         machine.boot = shoal_runtime::boot_id().unwrap_or_default();
         machine.wants_reboot = Path::new(REBOOT_REQUIRED).exists();
@@ -103,7 +103,7 @@ impl Driver<'_> {
             .get(&view.this_node)
             .and_then(|me| round.package_for(me));
         machine.supply = match &self.unfetched {
-            _ if own.is_some_and(|hash| Packages::of(self.shared).has(hash)) => Supply::Ready,
+            _ if own.is_some_and(|hash| Packages::of(self.machine).has(hash)) => Supply::Ready,
             Some((why, _)) => Supply::Failing(why.clone()),
             None => Supply::Missing,
         };
@@ -118,7 +118,7 @@ impl Driver<'_> {
         match (&step.package, self.begun.as_ref().map(|(_, result)| result)) {
             (_, Some(Err(why))) => Progress::Failed(why.clone()),
             (Some(_), _) => {
-                let upgrade = Upgrade::of(&self.shared.data_dir, step.round);
+                let upgrade = Upgrade::of(&self.machine.data_dir, step.round);
                 let mut others = view
                     .nodes
                     .values()
@@ -138,19 +138,19 @@ impl Driver<'_> {
     }
 
     async fn fetch(&mut self, hash: &str) {
-        let packages = Packages::of(self.shared);
+        let packages = Packages::of(self.machine);
         let is_due = self
             .unfetched
             .as_ref()
             .is_none_or(|(_, at)| at.elapsed() >= FETCH_AGAIN_AFTER);
         if is_due && !packages.has(hash) {
-            let failure = packages.fetch(self.shared, hash).await.err();
+            let failure = packages.fetch(self.machine, hash).await.err();
             self.unfetched = failure.map(|error| (error.to_string(), Instant::now()));
         }
     }
 }
 
-async fn begin(shared: &Shared, step: &Step) -> Result<(), StepError> {
+async fn begin(machine: &Machine, step: &Step) -> Result<(), StepError> {
     // An agent in a terminal, as in the demo, is not in charge of its machine.
     let groups = fs::read_to_string("/proc/self/cgroup")?;
     if !groups.lines().any(|line| line.ends_with("/shoal.service")) {
@@ -159,8 +159,8 @@ async fn begin(shared: &Shared, step: &Step) -> Result<(), StepError> {
     tracing::info!(round = step.round, package = ?step.package, "it is this machine's turn to upgrade or reboot");
     match &step.package {
         Some(hash) => {
-            let upgrade = Upgrade::of(&shared.data_dir, step.round);
-            upgrade.prepare(&Packages::of(shared).path(hash))?;
+            let upgrade = Upgrade::of(&machine.data_dir, step.round);
+            upgrade.prepare(&Packages::of(machine).path(hash))?;
             systemctl(&["enable", "--now", upgrading::UNIT]).await
         }
         None => systemctl(&["--no-block", "reboot"]).await,

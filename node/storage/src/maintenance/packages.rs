@@ -18,7 +18,8 @@ use tokio::{
 };
 
 use crate::{
-    Shared, Storage, files,
+    Storage, files,
+    machine::Machine,
     wire::{self, Call, Request},
 };
 
@@ -58,7 +59,7 @@ impl Storage {
         bytes: Vec<u8>,
         is_last: bool,
     ) -> Result<(), PackageError> {
-        let (packages, hash) = (Packages::of(&self.0), hash.to_owned());
+        let (packages, hash) = (Packages::of(&self.0.machine), hash.to_owned());
         let adding = tokio::task::spawn_blocking(move || {
             packages.add(&hash, offset, &bytes)?;
             if is_last {
@@ -72,13 +73,13 @@ impl Storage {
 
     /// Whether this machine has the whole package with this hash.
     pub fn has_package(&self, hash: &str) -> bool {
-        Packages::of(&self.0).has(hash)
+        Packages::of(&self.0.machine).has(hash)
     }
 }
 
 impl Packages {
-    pub(super) fn of(shared: &Shared) -> Self {
-        Self(shared.data_dir.join("packages"))
+    pub(super) fn of(machine: &Machine) -> Self {
+        Self(machine.data_dir.join("packages"))
     }
 
     pub(super) fn path(&self, hash: &str) -> PathBuf {
@@ -145,8 +146,8 @@ impl Packages {
     }
 
     /// Asks the own zone first, so that a package crosses an uplink once. An interrupted transfer goes on where it has ended.
-    pub(super) async fn fetch(&self, shared: &Shared, hash: &str) -> Result<(), PackageError> {
-        let view = shared.view.borrow().clone();
+    pub(super) async fn fetch(&self, machine: &Machine, hash: &str) -> Result<(), PackageError> {
+        let view = machine.view.borrow().clone();
         let (origin, main) = (
             Round::of(&view.spec).and_then(|round| round.origin.parse().ok()),
             view.main_zone(),
@@ -161,7 +162,7 @@ impl Packages {
         sources.sort_by_key(|node| view.is_distant(node.id));
         let mut failure = PackageError::Unavailable;
         for node in sources {
-            match self.fetch_from(shared, node.id, hash).await {
+            match self.fetch_from(machine, node.id, hash).await {
                 Err(PackageError::Unavailable) => {}
                 Err(other) => failure = other,
                 Ok(()) => return Ok(()),
@@ -172,7 +173,7 @@ impl Packages {
 
     async fn fetch_from(
         &self,
-        shared: &Shared,
+        machine: &Machine,
         node: NodeId,
         hash: &str,
     ) -> Result<(), PackageError> {
@@ -182,7 +183,7 @@ impl Packages {
             offset,
         };
         let opening = async {
-            let mut call = Call::open(shared, node, &request).await.ok()?;
+            let mut call = Call::open(machine, node, &request).await.ok()?;
             Some((call.answer::<u64>().await.ok()?, call))
         };
         let (size, mut call) = timeout(SILENCE_MAX, opening)
@@ -206,8 +207,8 @@ impl Packages {
 }
 
 /// Answers with the size of a package, and then sends its bytes from this offset on.
-pub(crate) async fn serve(shared: &Shared, hash: &str, offset: u64, send: &mut SendStream) {
-    let packages = Packages::of(shared);
+pub(crate) async fn serve(machine: &Machine, hash: &str, offset: u64, send: &mut SendStream) {
+    let packages = Packages::of(machine);
     let opening = async {
         let path = packages.has(hash).then(|| packages.path(hash))?;
         let mut file = tokio::fs::File::open(path).await.ok()?;

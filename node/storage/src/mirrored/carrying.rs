@@ -17,7 +17,9 @@ use tokio::{
 
 use super::Mirror;
 use crate::{
-    Shared, locked,
+    locked,
+    machine::Machine,
+    snapshots::Snapshots,
     wire::{self, Call, Request},
 };
 
@@ -25,7 +27,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 const OPEN_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Connects this machine's primary to the replicas that it names.
-pub(super) async fn run(shared: &Arc<Shared>, mirror: &Mirror) {
+pub(super) async fn run(machine: &Arc<Machine>, mirror: &Mirror) {
     let listener = mirror.place.listen(Place::AGENT).and_then(|socket| {
         socket
             .set_nonblocking(true)
@@ -42,8 +44,8 @@ pub(super) async fn run(shared: &Arc<Shared>, mirror: &Mirror) {
             sleep(Duration::from_secs(1)).await;
             continue;
         };
-        tokio::spawn(shared.stop.clone().run_until_cancelled_owned(forward(
-            shared.clone(),
+        tokio::spawn(machine.stop.clone().run_until_cancelled_owned(forward(
+            machine.clone(),
             mirror.name.clone(),
             helper,
         )));
@@ -51,12 +53,12 @@ pub(super) async fn run(shared: &Arc<Shared>, mirror: &Mirror) {
 }
 
 /// If this fails, the helper connects again.
-async fn forward(shared: Arc<Shared>, image: String, mut helper: UnixStream) -> Option<()> {
+async fn forward(machine: Arc<Machine>, image: String, mut helper: UnixStream) -> Option<()> {
     let opening = async {
         let mut node = [0; 16];
         helper.read_exact(&mut node).await.ok()?;
         let mut call = Call::open(
-            &shared,
+            &machine,
             NodeId::from_bytes(node),
             &Request::Mirror { image },
         )
@@ -71,21 +73,22 @@ async fn forward(shared: Arc<Shared>, image: String, mut helper: UnixStream) -> 
 
 /// Connects the primary of another node to this machine's helper.
 pub(crate) async fn serve(
-    shared: &Arc<Shared>,
+    snapshots: &Arc<Snapshots>,
     image: &str,
     send: &mut SendStream,
     recv: &mut RecvStream,
 ) {
-    let is_wanted = shared
+    let is_wanted = snapshots
+        .machine
         .view
         .borrow()
         .services
         .values()
         .any(|one| one.spec.mirror() == Some(image));
     let mirror = if is_wanted {
-        super::open(shared, image)
+        super::open(snapshots, image)
     } else {
-        shared.mirror(image)
+        snapshots.mirrors.mirror(image)
     };
     let helper = mirror.and_then(|mirror| {
         locked(&mirror.work).called_at = is_wanted.then(Instant::now);

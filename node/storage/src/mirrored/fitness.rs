@@ -11,7 +11,10 @@ use tokio::{
 };
 
 use crate::{
-    Shared, files, survey,
+    files,
+    machine::Machine,
+    mirrors::Mirrors,
+    survey,
     wire::{self, Request},
 };
 
@@ -22,10 +25,10 @@ const RATE_MIN: u64 = 2 << 20;
 const CHECK_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The size of those volumes that this machine has. Each comes with the folder for which it stands.
-pub(super) async fn bytes_of(shared: &Shared, volumes: Vec<(String, Option<String>)>) -> u64 {
+pub(super) async fn bytes_of(machine: &Machine, volumes: Vec<(String, Option<String>)>) -> u64 {
     let mut bytes = 0;
     for (name, folder) in volumes {
-        let found = shared
+        let found = machine
             .volume(&name)
             .await
             .ok()
@@ -41,8 +44,8 @@ pub(super) async fn bytes_of(shared: &Shared, volumes: Vec<(String, Option<Strin
 }
 
 /// Checks that this machine could have a replica of this size.
-pub(crate) async fn check_here(shared: &Shared, size: u64) -> Result<(), CopyFailure> {
-    let (folder, has_engine) = (shared.mirrored_folder(), shared.engine.mounts().is_some());
+pub(crate) async fn check_here(machine: &Machine, size: u64) -> Result<(), CopyFailure> {
+    let (folder, has_engine) = (machine.mirrored_folder(), machine.engine.mounts().is_some());
     let checked = spawn_blocking(move || {
         needs::check_machine()?;
         has_engine
@@ -53,22 +56,23 @@ pub(crate) async fn check_here(shared: &Shared, size: u64) -> Result<(), CopyFai
     let checked = checked
         .await
         .unwrap_or_else(|error| Err(std::io::Error::from(error).into()));
-    checked.map_err(|error| CopyFailure::lasting(format!("{}: {error}", shared.own_name())))
+    checked.map_err(|error| CopyFailure::lasting(format!("{}: {error}", machine.own_name())))
 }
 
 /// Checks this machine, and enough others with their links, unless the data is still in its mirror.
 pub(crate) async fn check(
-    shared: &Shared,
+    mirrors: &Mirrors,
     volumes: Vec<(String, Option<String>)>,
 ) -> Result<(), CopyFailure> {
-    if volumes.iter().any(|(name, _)| shared.has_replica_of(name)) {
+    let machine = &*mirrors.machine;
+    if volumes.iter().any(|(name, _)| mirrors.has_replica_of(name)) {
         return Ok(());
     }
     let (size, view) = (
-        shoal_mirror::size_for(bytes_of(shared, volumes).await),
-        shared.view.borrow().clone(),
+        shoal_mirror::size_for(bytes_of(machine, volumes).await),
+        machine.view.borrow().clone(),
     );
-    check_here(shared, size).await?;
+    check_here(machine, size).await?;
     let (mut fit, mut reasons) = (1, Vec::new());
     for node in view
         .nodes
@@ -76,7 +80,7 @@ pub(crate) async fn check(
         .filter(|node| node.id != view.this_node && !node.is_demoted && !view.is_distant(node.id))
     {
         let checked = match node.status {
-            NodeStatus::Ready => timeout(CHECK_TIME_MAX, check_other(shared, node.id, size))
+            NodeStatus::Ready => timeout(CHECK_TIME_MAX, check_other(machine, node.id, size))
                 .await
                 .ok(),
             _ => None,
@@ -95,15 +99,15 @@ pub(crate) async fn check(
     Err(CopyFailure::lasting(reasons.join(". ")))
 }
 
-async fn check_other(shared: &Shared, node: NodeId, size: u64) -> Result<(), CopyFailure> {
-    wire::ask::<()>(shared, node, &Request::FitsMirror { size }).await?;
-    let (mut round_trip, mut rate, name) = (Duration::MAX, 0, shared.name_of(node));
+async fn check_other(machine: &Machine, node: NodeId, size: u64) -> Result<(), CopyFailure> {
+    wire::ask::<()>(machine, node, &Request::FitsMirror { size }).await?;
+    let (mut round_trip, mut rate, name) = (Duration::MAX, 0, machine.name_of(node));
     // A busy machine may be slow for a moment.
     for _ in 0..3 {
         for _ in 0..5 {
             let began = Instant::now();
             wire::ask::<Option<u64>>(
-                shared,
+                machine,
                 node,
                 &Request::Origin {
                     slot: String::new(),
@@ -112,9 +116,13 @@ async fn check_other(shared: &Shared, node: NodeId, size: u64) -> Result<(), Cop
             .await?;
             round_trip = round_trip
                 .min(began.elapsed())
-                .min(shared.calls.round_trip(node).unwrap_or(Duration::MAX));
+                .min(machine.calls.round_trip(node).unwrap_or(Duration::MAX));
         }
-        rate = rate.max(survey::estimate(shared, &[], &node.to_string()).await?.rate);
+        rate = rate.max(
+            survey::estimate(machine, &[], &node.to_string())
+                .await?
+                .rate,
+        );
         if round_trip <= ROUND_TRIP_MAX && rate >= RATE_MIN {
             return Ok(());
         }
@@ -130,18 +138,18 @@ async fn check_other(shared: &Shared, node: NodeId, size: u64) -> Result<(), Cop
 
 /// Checks that these volumes would fit on the engine's disk.
 pub(crate) async fn check_leaving(
-    shared: &Shared,
+    machine: &Machine,
     volumes: Vec<(String, Option<String>)>,
 ) -> Result<(), CopyFailure> {
-    let needed = bytes_of(shared, volumes).await + files::SPARE_BYTES;
-    match shared
+    let needed = bytes_of(machine, volumes).await + files::SPARE_BYTES;
+    match machine
         .engine_folder()
         .await
         .and_then(|folder| files::free_bytes(&folder).ok())
     {
         Some(free) if free < needed => Err(CopyFailure::lasting(format!(
             "{} has {} MiB free on its disk for volumes, but needs {} MiB",
-            shared.own_name(),
+            machine.own_name(),
             free >> 20,
             needed >> 20
         ))),

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::Mirror;
-use crate::{Shared, files, locked};
+use crate::{files, locked, machine::Machine};
 
 pub(crate) const SUBCOMMAND: &str = "__mirror";
 /// The time between two questions: just after a change, and otherwise.
@@ -44,7 +44,7 @@ struct Supervisor {
     on_disk: Option<(Instant, Status)>,
 }
 
-pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
+pub(super) async fn run(machine: &Machine, mirror: &Mirror) {
     let (mut supervisor, mut duty, mut told, mut changed_at) = (
         Supervisor::default(),
         mirror.duty.subscribe(),
@@ -58,7 +58,7 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
                 .iter()
                 .filter(|one| !mirror.helper.borrow().repaired.contains(one))
             {
-                tracing::error!(app = %mirror.name, node = %shared.name_of(*node), pieces, "a replica had damaged bytes, which the other two have replaced: check that machine's disk");
+                tracing::error!(app = %mirror.name, node = %machine.name_of(*node), pieces, "a replica had damaged bytes, which the other two have replaced: check that machine's disk");
             }
             mirror
                 .helper
@@ -67,7 +67,7 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
         let status = mirror.status();
         if told.replace(status.clone()).as_ref() != Some(&status) {
             changed_at = Instant::now();
-            shared
+            machine
                 .tell(Finding::Image(mirror.name.clone(), Box::new(status)))
                 .await;
         }

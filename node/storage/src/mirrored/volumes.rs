@@ -13,13 +13,15 @@ use shoal_host::flush;
 use shoal_runtime::docker::{CopyMark, LocalVolume, copy_files};
 use shoal_scheduler::{
     mirror::{Duty, MirroredVolume, Record, Serving, Term},
+    recovery::{Finding, Holding},
     volume::{CopyFailure, MovedVolume, SavedVolume},
 };
 use tokio::time::sleep;
 
 use super::Mirror;
 use crate::{
-    Shared, files, locked, receiving::swap, reservation::Reservation, standbys::replacing,
+    files, locked, machine::reservation::Reservation, moving::receiving::swap,
+    snapshots::Snapshots, standbys::replacing,
 };
 
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -28,7 +30,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The room that an image needs for each file, because ext4 has one inode for so many bytes.
 const BYTES_PER_FILE: u64 = 16 << 10;
 
-pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
+pub(super) async fn run(snapshots: &Snapshots, mirror: &Mirror) {
     let (mut duty, mut helper) = (mirror.duty.subscribe(), mirror.helper.subscribe());
     let mut mounted_in = helper
         .borrow()
@@ -40,7 +42,7 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
             helper.borrow_and_update().clone(),
         );
         let volumes = Volumes {
-            shared,
+            snapshots,
             mirror,
             header: &status.image.header,
         };
@@ -68,7 +70,7 @@ pub(super) async fn run(shared: &Shared, mirror: &Mirror) {
 }
 
 struct Volumes<'a> {
-    shared: &'a Shared,
+    snapshots: &'a Snapshots,
     mirror: &'a Mirror,
     header: &'a Record,
 }
@@ -90,7 +92,7 @@ impl Volumes<'_> {
         let path = self.path_of(volume);
         files::blocking(move || work(path))
             .await
-            .map_err(|error| self.shared.file_failure(volume, &error))
+            .map_err(|error| self.snapshots.machine.file_failure(volume, &error))
     }
 
     /// This needs no engine.
@@ -99,7 +101,7 @@ impl Volumes<'_> {
             .header
             .volumes
             .keys()
-            .filter_map(|name| self.shared.expected_volume(name))
+            .filter_map(|name| self.snapshots.machine.expected_volume(name))
         {
             // Mounting tries this again, and reports the error.
             let _ = files::blocking(move || volume.unmount_mirror()).await;
@@ -117,7 +119,7 @@ impl Volumes<'_> {
             .is_some_and(|claim| claim.starts_empty)
         {
             let bytes = super::fitness::bytes_of(
-                self.shared,
+                &self.snapshots.machine,
                 wanted
                     .iter()
                     .map(|(name, one)| (name.clone(), one.folder.clone()))
@@ -186,8 +188,8 @@ impl Volumes<'_> {
 
     /// Keeps snapshots and restores away from a volume that no container uses.
     async fn reserve(&self, name: &str) -> Result<Reservation<'_>, CopyFailure> {
-        let alone = Reservation::of(self.shared, &[name.to_owned()], WAIT_MAX).await?;
-        replacing::check_unused(self.shared, name, true).await?;
+        let alone = Reservation::of(&self.snapshots.machine, &[name.to_owned()], WAIT_MAX).await?;
+        replacing::check_unused(&self.snapshots.machine, name, true).await?;
         locked(&self.mirror.work).attached.remove(name);
         Ok(alone)
     }
@@ -201,12 +203,13 @@ impl Volumes<'_> {
             .into_iter()
             .flat_map(|one| one.saved.labels.clone())
             .collect();
-        self.shared
+        self.snapshots
+            .machine
             .engine
             .create_volume(name, labels)
             .await
-            .map_err(|refusal| self.shared.engine_failure(refusal))?;
-        self.shared.existing(name).await
+            .map_err(|refusal| self.snapshots.machine.engine_failure(refusal))?;
+        self.snapshots.machine.existing(name).await
     }
 
     /// Saves the files that the image is about to hide or replace, unless they are a copy.
@@ -230,15 +233,18 @@ impl Volumes<'_> {
             },
             |one| one.saved.clone(),
         );
-        if let Some(snapshot) = replacing::set_aside(
-            self.shared,
-            &format!("{}.1", saved.volume.service),
-            &[saved],
-            true,
-        )
-        .await?
+        let (service, holding) = (
+            saved.volume.service.clone(),
+            replacing::holding(volume).await,
+        );
+        if let Some(snapshot) =
+            replacing::set_aside(self.snapshots, &format!("{service}.1"), &[saved], true).await?
         {
             tracing::warn!(volume = %volume.name, %snapshot, "a mirror has replaced the files of a volume, which are kept as a snapshot: see shoal snapshot ls");
+            if !matches!(holding, Ok(Holding::Left)) {
+                let finding = Finding::SetAside { service, snapshot };
+                self.snapshots.machine.tell(finding).await;
+            }
         }
         Ok(())
     }
@@ -260,12 +266,13 @@ impl Volumes<'_> {
 
     /// Returns false for a volume that only an earlier spec had, and that is gone.
     async fn copy_in(&self, name: &str, wanted: &MirroredVolume) -> Result<bool, CopyFailure> {
-        let (shared, is_listed) = (self.shared, self.header.volumes.contains_key(name));
-        let found = shared
+        let (snapshots, is_listed) = (self.snapshots, self.header.volumes.contains_key(name));
+        let found = snapshots
+            .machine
             .engine
             .volume(name)
             .await
-            .map_err(|refusal| shared.engine_failure(refusal))?;
+            .map_err(|refusal| snapshots.machine.engine_failure(refusal))?;
         let is_restored = found.as_ref().is_some_and(LocalVolume::is_restored);
         let refusal = match &found {
             // The restored snapshot did not have this volume.
@@ -351,17 +358,17 @@ impl Volumes<'_> {
                 })
                 .await;
         }
-        if !crate::receiving::has_only_outdated_files(&volume).await {
+        if !crate::moving::receiving::has_only_outdated_files(&volume).await {
             volume
                 .forget_mirror()
-                .map_err(|error| self.shared.file_failure(name, &error))?;
+                .map_err(|error| self.snapshots.machine.file_failure(name, &error))?;
         }
         drop(alone);
         self.save_hidden(&volume, None).await?;
         let _alone = self.reserve(name).await?;
         let bytes = files::usage(&self.path_of(name), Duration::MAX)
             .await
-            .map_err(|error| self.shared.file_failure(name, &error))?
+            .map_err(|error| self.snapshots.machine.file_failure(name, &error))?
             .bytes;
         self.with_files(name, move |path| {
             let new = volume.data.with_file_name("shoal-arriving");

@@ -8,7 +8,7 @@ use shoal_api_types::{jobs::Purpose, repository::Folder};
 use shoal_scheduler::{app::OperationKind, volume::CopyFailure};
 
 use super::{keeping, pausing::ReservedVolumes, restic::Restic};
-use crate::{Shared, files};
+use crate::{files, machine::Machine};
 
 /// A small board stores this in about a minute. `up` and `down` wait for no more.
 const QUICK_BYTES_MAX: u64 = 1 << 30;
@@ -19,7 +19,7 @@ const RESERVE_BYTES_MAX: u64 = 2 << 30;
 /// The file in a repository that names the volumes of such snapshots.
 const NOTE: &str = "before-updates.json";
 
-impl Shared {
+impl Machine {
     /// Whether a service is down until its snapshot is made.
     pub(crate) fn is_stopped_for_snapshot(&self, service: &str) -> bool {
         let apps = self.apps();
@@ -28,9 +28,9 @@ impl Shared {
     }
 }
 
-fn note_of(shared: &Shared, name: &str) -> Result<PathBuf, CopyFailure> {
+fn note_of(machine: &Machine, name: &str) -> Result<PathBuf, CopyFailure> {
     Ok(Folder::Copies(name.to_owned())
-        .path(&shared.copies_folder())?
+        .path(&machine.copies_folder())?
         .join(NOTE))
 }
 
@@ -54,9 +54,9 @@ fn obstacle(new: u64, [free, size]: [u64; 2], is_quick: bool) -> Option<String> 
 impl ReservedVolumes<'_> {
     /// Checks the limits for a snapshot in this repository. If the disk is too full, old snapshots go first.
     pub(crate) async fn admit(&self, name: &str, is_quick: bool) -> Result<(), CopyFailure> {
-        let (shared, new) = (self.shared, self.new_bytes(name).await?);
+        let (snapshots, new) = (self.snapshots, self.new_bytes(name).await?);
         let disk = || {
-            let folder = shared.copies_folder();
+            let folder = snapshots.machine.copies_folder();
             let found = folder
                 .ancestors()
                 .find_map(|path| nix::sys::statvfs::statvfs(path).ok());
@@ -64,18 +64,19 @@ impl ReservedVolumes<'_> {
                 u128::from(one.blocks()) * u128::from(one.fragment_size())
             });
             [
-                keeping::free_bytes(shared),
+                keeping::free_bytes(&snapshots.machine),
                 size.try_into().unwrap_or(u64::MAX),
             ]
         };
-        if keeping::kept(shared, name)?.exists {
+        if keeping::kept(&snapshots.machine, name)?.exists {
             // If this fails, old snapshots stay until the next time.
-            let _ = keeping::tidy(shared, name, &[], obstacle(new, disk(), false).is_some()).await;
+            let _ =
+                keeping::tidy(snapshots, name, &[], obstacle(new, disk(), false).is_some()).await;
         }
         obstacle(new, disk(), is_quick).map_or(Ok(()), |why| {
             Err(CopyFailure::lasting(format!(
                 "on {}, {why}",
-                shared.own_name()
+                snapshots.machine.own_name()
             )))
         })
     }
@@ -83,7 +84,7 @@ impl ReservedVolumes<'_> {
     /// Lets [`remove_abandoned`] find a repository.
     pub(crate) fn note_update(&self, name: &str) {
         let names = Vec::from_iter(self.volumes.iter().map(|(name, _)| name));
-        if let Ok(note) = note_of(self.shared, name) {
+        if let Ok(note) = note_of(&self.snapshots.machine, name) {
             // Without the note, its snapshots stay until a user removes them.
             let _ = fs::write(note, serde_json::json!(names).to_string());
         }
@@ -91,8 +92,9 @@ impl ReservedVolumes<'_> {
 }
 
 /// Keeps the snapshots of volumes whose data goes on elsewhere, or under Docker Compose, until a user removes them.
-pub(crate) fn keep(shared: &Shared, volumes: &[&String]) {
-    for note in (keeping::names(shared).into_iter()).filter_map(|name| note_of(shared, &name).ok())
+pub(crate) fn keep(machine: &Machine, volumes: &[&String]) {
+    for note in
+        (keeping::names(machine).into_iter()).filter_map(|name| note_of(machine, &name).ok())
     {
         let noted: Vec<String> =
             serde_json::from_slice(&fs::read(&note).unwrap_or_default()).unwrap_or_default();
@@ -105,26 +107,26 @@ pub(crate) fn keep(shared: &Shared, volumes: &[&String]) {
 }
 
 /// Removes the snapshots of volumes that a user has removed together with their app's history, as `down -v` does.
-pub(crate) async fn remove_abandoned(shared: &Shared) {
-    for name in keeping::names(shared) {
-        if let Err(failure) = remove_if_abandoned(shared, &name).await {
+pub(crate) async fn remove_abandoned(machine: &Machine) {
+    for name in keeping::names(machine) {
+        if let Err(failure) = remove_if_abandoned(machine, &name).await {
             tracing::debug!(%name, error = %failure.reason, "can't remove the snapshots of a removed app");
         }
     }
 }
 
-async fn remove_if_abandoned(shared: &Shared, name: &str) -> Result<(), CopyFailure> {
+async fn remove_if_abandoned(machine: &Machine, name: &str) -> Result<(), CopyFailure> {
     let (note, slot, apps) = (
-        note_of(shared, name)?,
+        note_of(machine, name)?,
         name.rsplit('/').next().unwrap_or(name),
-        shared.apps(),
+        machine.apps(),
     );
     let Ok(volumes) = serde_json::from_slice::<Vec<String>>(&fs::read(&note).unwrap_or_default())
     else {
         return Ok(());
     };
     let (view, service) = (
-        shared.view.borrow().clone(),
+        machine.view.borrow().clone(),
         slot.rsplit_once('.').unwrap_or_default().0,
     );
     let mut versions = apps.values().flat_map(|app| &app.versions);
@@ -134,22 +136,22 @@ async fn remove_if_abandoned(shared: &Shared, name: &str) -> Result<(), CopyFail
         return Ok(());
     }
     for volume in volumes {
-        if !matches!(shared.volume(&volume).await, Ok(None)) {
+        if !matches!(machine.volume(&volume).await, Ok(None)) {
             return Ok(());
         }
     }
     let (_alone, _unwritten) = (
-        keeping::reserve(shared, name).await?,
-        keeping::reserve_writing(shared, name).await?,
+        keeping::reserve(machine, name).await?,
+        keeping::reserve_writing(machine, name).await?,
     );
-    let repository = shared.copies_on(shared.me(), name)?;
-    let (spent, others): (Vec<_>, Vec<_>) = (Restic(shared, &repository).list().await?.into_iter())
-        .partition(|one| {
+    let repository = machine.copies_on(machine.me(), name)?;
+    let (spent, others): (Vec<_>, Vec<_>) =
+        (Restic(machine, &repository).list().await?.into_iter()).partition(|one| {
             keeping::is_draft(one) || keeping::purpose_of(one) == Some(Purpose::Update)
         });
     if !others.is_empty() && !spent.is_empty() {
         let ids = Vec::from_iter(spent.into_iter().map(|one| one.short_id));
-        Restic(shared, &repository).forget(&ids).await?;
+        Restic(machine, &repository).forget(&ids).await?;
     }
     let removed = files::blocking(move || match others.is_empty() {
         true => fs::remove_dir_all(note.with_file_name("")),
@@ -157,7 +159,7 @@ async fn remove_if_abandoned(shared: &Shared, name: &str) -> Result<(), CopyFail
     });
     removed
         .await
-        .map_err(|error| shared.file_failure(name, &error))
+        .map_err(|error| machine.file_failure(name, &error))
 }
 
 #[cfg(test)]

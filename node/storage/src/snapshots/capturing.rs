@@ -30,7 +30,7 @@ use crate::{
     care::Care,
     excluding, files,
     files::{Fingerprint, SPARE_BYTES},
-    reservation::Reservation,
+    machine::reservation::Reservation,
 };
 
 /// A repository that gets a snapshot.
@@ -111,14 +111,17 @@ impl ReservedVolumes<'_> {
         tags: &[String],
     ) -> Result<String, CopyFailure> {
         let (repository, _alone) = self.open_at_home(name).await?;
-        self.capture(Restic(self.shared, &repository), care, tags)
+        self.capture(Restic(&self.snapshots.machine, &repository), care, tags)
             .await
     }
 
     /// Stores a draft there while the tasks run, so that the next snapshot has only the changes to read.
     pub(crate) async fn draft_at_home(&self, name: &str) -> Result<(), CopyFailure> {
         let (repository, _alone) = self.open_at_home(name).await?;
-        let mut targets = [Target::new(Restic(self.shared, &repository), false)];
+        let mut targets = [Target::new(
+            Restic(&self.snapshots.machine, &repository),
+            false,
+        )];
         let run = Run {
             volumes: &self.volumes,
             has_writers: true,
@@ -132,11 +135,14 @@ impl ReservedVolumes<'_> {
     }
 
     async fn open_at_home(&self, name: &str) -> Result<(Repository, Reservation<'_>), CopyFailure> {
-        let repository = self.shared.copies_on(self.shared.me(), name)?;
+        let repository = self
+            .snapshots
+            .machine
+            .copies_on(self.snapshots.machine.me(), name)?;
         self.check_room(name).await?;
-        let alone = keeping::reserve_writing(self.shared, name).await?;
-        if !keeping::kept(self.shared, name)?.exists {
-            Restic(self.shared, &repository)
+        let alone = keeping::reserve_writing(&self.snapshots.machine, name).await?;
+        if !keeping::kept(&self.snapshots.machine, name)?.exists {
+            Restic(&self.snapshots.machine, &repository)
                 .run(Run::of(["init"]))
                 .await?;
         }
@@ -145,7 +151,8 @@ impl ReservedVolumes<'_> {
 
     /// The size of the files that have changed since the last snapshot in one of this machine's repositories.
     pub(crate) async fn new_bytes(&self, name: &str) -> Result<u64, CopyFailure> {
-        let repository = Folder::Copies(name.to_owned()).path(&self.shared.copies_folder())?;
+        let repository =
+            Folder::Copies(name.to_owned()).path(&self.snapshots.machine.copies_folder())?;
         let snapshots = fs::read_dir(repository.join("snapshots"))
             .into_iter()
             .flatten();
@@ -167,20 +174,24 @@ impl ReservedVolumes<'_> {
             });
             sum = counted
                 .await
-                .map_err(|error| self.shared.file_failure(volume, &error))?;
+                .map_err(|error| self.snapshots.machine.file_failure(volume, &error))?;
         }
         Ok(sum)
     }
 
     /// Checks that the new files would fit into one of this machine's repositories.
     pub(crate) async fn check_room(&self, name: &str) -> Result<(), CopyFailure> {
-        let shared = self.shared;
+        let snapshots = self.snapshots;
         let (free, needed) = (
-            keeping::kept(shared, name)?.free_bytes,
+            keeping::kept(&snapshots.machine, name)?.free_bytes,
             self.new_bytes(name).await?.saturating_add(SPARE_BYTES),
         );
         if free < needed {
-            let (me, free, needed) = (shared.own_name(), free >> 20, needed.div_ceil(1 << 20));
+            let (me, free, needed) = (
+                snapshots.machine.own_name(),
+                free >> 20,
+                needed.div_ceil(1 << 20),
+            );
             let names =
                 Vec::from_iter(self.volumes.iter().map(|(name, _)| name.as_str())).join(", ");
             return Err(CopyFailure::lasting(format!(
@@ -221,7 +232,10 @@ impl ReservedVolumes<'_> {
         }
         let left_out = self.options_for_exclusions().await;
         let before = self.fingerprint().await?;
-        let (volumes, scratch) = (self.volumes.clone(), self.shared.scratch_folder());
+        let (volumes, scratch) = (
+            self.volumes.clone(),
+            self.snapshots.machine.scratch_folder(),
+        );
         let links = files::blocking(move || {
             before
                 .has_raw_links
@@ -230,7 +244,7 @@ impl ReservedVolumes<'_> {
         });
         let links = links
             .await
-            .map_err(|error| self.shared.file_failure(raw_links::LIST, &error))?;
+            .map_err(|error| self.snapshots.machine.file_failure(raw_links::LIST, &error))?;
         let mut frozen = self.frozen(before.is_on_one_device).await;
         if frozen.is_some() && self.seat.is_some() && !care.pause_max.is_zero() {
             let _ = tokio::task::spawn_blocking(move || drop(frozen)).await;
@@ -283,17 +297,27 @@ impl ReservedVolumes<'_> {
 
     /// If nothing would be left, nothing is left out.
     async fn options_for_exclusions(&self) -> Vec<String> {
-        let (shared, names) = (self.shared, self.volumes.iter().map(|(name, _)| name));
-        let all = shared.excluding.of(&shared.view.borrow(), names.clone());
+        let (snapshots, names) = (self.snapshots, self.volumes.iter().map(|(name, _)| name));
+        let all = snapshots
+            .machine
+            .excluding
+            .of(&snapshots.machine.view.borrow(), names.clone());
         if all.is_empty() || !excluding::leave_files(&all, &self.volumes).await {
             return Vec::new();
         }
-        excluding::restic_options(&all, &restic::volumes_folder(&shared.data_dir), names)
+        excluding::restic_options(
+            &all,
+            &restic::volumes_folder(&snapshots.machine.data_dir),
+            names,
+        )
     }
 
     /// A snapshot of the file system, if it can make one.
     pub(crate) async fn frozen(&self, is_possible: bool) -> Option<Frozen> {
-        let (volumes, mounts) = (self.volumes.clone(), self.shared.data_dir.join("frozen"));
+        let (volumes, mounts) = (
+            self.volumes.clone(),
+            self.snapshots.machine.data_dir.join("frozen"),
+        );
         let taking = is_possible
             .then(|| tokio::task::spawn_blocking(move || Frozen::take(&volumes, &mounts)));
         taking?.await.ok()?

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    Shared,
+    machine::Machine,
     wire::{Call, Request},
 };
 
@@ -44,7 +44,7 @@ fn is_own_user(connection: &TcpStream) -> bool {
 
 /// Carries restic's connections to a node. Returns when the node can't be reached. `rate`: its limit for each connection.
 pub(super) async fn forward(
-    shared: &Shared,
+    machine: &Machine,
     listener: &TcpListener,
     to: NodeId,
     folder: &Folder,
@@ -57,7 +57,7 @@ pub(super) async fn forward(
             authorization: authorization.to_owned(),
             rate,
         };
-        let mut call = Call::open(shared, to, &request).await?;
+        let mut call = Call::open(machine, to, &request).await?;
         call.answer::<()>().await?;
         let _ = connection.set_nodelay(true);
         // restic opens another connection if this one breaks.

@@ -16,10 +16,15 @@ use shoal_api_types::{
 use shoal_scheduler::volume::CopyFailure;
 
 use super::{
-    raw_links,
+    Snapshots, raw_links,
     restic::{Listed, Restic},
 };
-use crate::{Shared, files, locked, repository, repository::ASIDE, reservation::Reservation};
+use crate::{
+    files, locked,
+    machine::{Machine, reservation::Reservation},
+    repository,
+    repository::ASIDE,
+};
 
 /// The tag of a snapshot that may be inconsistent. It only shortens the pause for the next one.
 pub(crate) const DRAFT: &str = "draft";
@@ -55,8 +60,8 @@ pub(crate) struct Kept {
     pub(crate) is_damaged: bool,
 }
 
-pub(crate) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
-    let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
+pub(crate) fn kept(machine: &Machine, name: &str) -> Result<Kept, CopyFailure> {
+    let path = Folder::Copies(name.to_owned()).path(&machine.copies_folder())?;
     // If the creation of a repository was interrupted, its key would be in the way.
     if !path.join("config").exists() && repository::ids_in(&path).is_empty() {
         let _ = fs::remove_dir_all(path.join("keys"));
@@ -65,30 +70,30 @@ pub(crate) fn kept(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
     Ok(Kept {
         exists: path.join("config").exists(),
         ids: repository::ids_in(&path),
-        is_damaged: shared.is_damaged(name),
-        free_bytes: free_bytes(shared),
+        is_damaged: machine.is_damaged(name),
+        free_bytes: free_bytes(machine),
     })
 }
 
 /// Waits until this machine does no other work in a repository.
 pub(crate) async fn reserve<'a>(
-    shared: &'a Shared,
+    machine: &'a Machine,
     name: &str,
 ) -> Result<Reservation<'a>, CopyFailure> {
-    Reservation::of(shared, &[name.to_owned()], Duration::from_secs(600)).await
+    Reservation::of(machine, &[name.to_owned()], Duration::from_secs(600)).await
 }
 
 /// Waits until this machine adds no other snapshot to a repository. A slow check may go on meanwhile.
 pub(crate) async fn reserve_writing<'a>(
-    shared: &'a Shared,
+    machine: &'a Machine,
     name: &str,
 ) -> Result<Reservation<'a>, CopyFailure> {
-    reserve(shared, &format!("{name}/snapshots")).await
+    reserve(machine, &format!("{name}/snapshots")).await
 }
 
 /// The names of this machine's repositories.
-pub(crate) fn names(shared: &Shared) -> Vec<String> {
-    let folder = shared.copies_folder();
+pub(crate) fn names(machine: &Machine) -> Vec<String> {
+    let folder = machine.copies_folder();
     let names = repository::entries(&folder)
         .into_iter()
         .filter(|key| key != STAGED)
@@ -102,17 +107,17 @@ pub(crate) fn names(shared: &Shared) -> Vec<String> {
 }
 
 /// The names of all repositories, or of those of one service, each with the name of its slot.
-pub(crate) fn of_service(shared: &Shared, service: Option<&str>) -> Vec<(String, String)> {
-    let found = names(shared).into_iter().filter_map(|name| {
+pub(crate) fn of_service(machine: &Machine, service: Option<&str>) -> Vec<(String, String)> {
+    let found = names(machine).into_iter().filter_map(|name| {
         let slot = name.rsplit('/').next()?.trim_end_matches(ASIDE).to_owned();
-        is_of_service(shared, &slot, service).then_some((name, slot))
+        is_of_service(machine, &slot, service).then_some((name, slot))
     });
     found.collect()
 }
 
 /// Whether a service writes to the data that is named after a slot. `None` stands for any service.
-pub(crate) fn is_of_service(shared: &Shared, slot: &str, service: Option<&str>) -> bool {
-    let id = shared
+pub(crate) fn is_of_service(machine: &Machine, slot: &str, service: Option<&str>) -> bool {
+    let id = machine
         .view
         .borrow()
         .services
@@ -121,7 +126,7 @@ pub(crate) fn is_of_service(shared: &Shared, slot: &str, service: Option<&str>) 
         .map(|one| one.id);
     service.is_none()
         || slot.rsplit_once('.').map(|parts| parts.0) == service
-        || shared
+        || machine
             .overview
             .borrow()
             .copied
@@ -130,8 +135,8 @@ pub(crate) fn is_of_service(shared: &Shared, slot: &str, service: Option<&str>) 
 }
 
 /// The room for repositories.
-pub(crate) fn free_bytes(shared: &Shared) -> u64 {
-    shared
+pub(crate) fn free_bytes(machine: &Machine) -> u64 {
+    machine
         .copies_folder()
         .ancestors()
         .find_map(|path| files::free_bytes(path).ok())
@@ -139,18 +144,18 @@ pub(crate) fn free_bytes(shared: &Shared) -> u64 {
 }
 
 /// The snapshots on this machine, and why some repositories can't be read. `service`: only those of this service.
-pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> (Vec<KeptCopy>, Vec<String>) {
+pub(crate) async fn list(machine: &Machine, service: Option<&str>) -> (Vec<KeptCopy>, Vec<String>) {
     let (mut found, mut warnings) = (Vec::new(), Vec::new());
-    for (name, slot) in of_service(shared, service) {
+    for (name, slot) in of_service(machine, service) {
         let listed = async {
-            Restic(shared, &shared.copies_on(shared.me(), &name)?)
+            Restic(machine, &machine.copies_on(machine.me(), &name)?)
                 .list()
                 .await
         };
         let listed = listed.await.unwrap_or_else(|failure| {
             warnings.push(format!(
                 "can't read {}: {}",
-                shared.copies_folder().join(&name).display(),
+                machine.copies_folder().join(&name).display(),
                 failure.reason
             ));
             Vec::new()
@@ -172,7 +177,7 @@ pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> (Vec<KeptCop
                         .collect(),
                     taken_at: one.time,
                     is_set_aside,
-                    is_damaged: shared.is_damaged(&name),
+                    is_damaged: machine.is_damaged(&name),
                 },
                 purpose.filter(|_| !is_set_aside),
             )
@@ -222,36 +227,37 @@ fn outdated(listed: &[Listed], needed: &[String]) -> Vec<String> {
 
 /// Deletes the old snapshots of a repository, if it has many or if `is_full`.
 pub(crate) async fn tidy(
-    shared: &Shared,
+    snapshots: &Snapshots,
     name: &str,
     needed: &[String],
     is_full: bool,
 ) -> Result<(), CopyFailure> {
+    let machine = &*snapshots.machine;
     // Snapshots that must stay would otherwise cause this work after each copy.
-    let limit = locked(&shared.lasting.0)
+    let limit = locked(&snapshots.lasting.0)
         .get(name)
         .map_or(PRUNE_ABOVE, |count| {
             PRUNE_ABOVE.max(count + PRUNE_ABOVE / 2)
         });
     if name.ends_with(ASIDE)
-        || shared.is_damaged(name)
-        || (kept(shared, name)?.ids.len() <= limit && !is_full)
+        || machine.is_damaged(name)
+        || (kept(machine, name)?.ids.len() <= limit && !is_full)
     {
         return Ok(());
     }
-    let repository = shared.copies_on(shared.me(), name)?;
-    let restic = Restic(shared, &repository);
+    let repository = machine.copies_on(machine.me(), name)?;
+    let restic = Restic(machine, &repository);
     // During a check, this waits for a later round.
-    let _alone = Reservation::of(shared, &[name.to_owned()], Duration::ZERO).await?;
+    let _alone = Reservation::of(machine, &[name.to_owned()], Duration::ZERO).await?;
     let listed = restic.list().await?;
-    let apps = shared.apps();
+    let apps = machine.apps();
     let of_versions = apps
         .values()
         .flat_map(|app| &app.versions)
         .flat_map(|version| &version.snapshots)
         .flat_map(|one| &one.ids);
     let ids = outdated(&listed, &Vec::from_iter(of_versions.chain(needed).cloned()));
-    locked(&shared.lasting.0).insert(name.to_owned(), listed.len() - ids.len());
+    locked(&snapshots.lasting.0).insert(name.to_owned(), listed.len() - ids.len());
     match ids.as_slice() {
         [] => Ok(()),
         ids => restic.forget(ids).await,
@@ -259,11 +265,11 @@ pub(crate) async fn tidy(
 }
 
 /// Deletes a snapshot. With the last snapshot, its repository is deleted.
-pub(crate) async fn remove(shared: &Shared, snapshot: &str) -> Result<(), CopyFailure> {
+pub(crate) async fn remove(machine: &Machine, snapshot: &str) -> Result<(), CopyFailure> {
     let (name, id) = repository::split(snapshot)?;
-    let repository = shared.copies_on(shared.me(), name)?;
-    let restic = Restic(shared, &repository);
-    let _alone = reserve(shared, name).await?;
+    let repository = machine.copies_on(machine.me(), name)?;
+    let restic = Restic(machine, &repository);
+    let _alone = reserve(machine, name).await?;
     let listed = restic.list().await?;
     if listed
         .iter()
@@ -271,7 +277,7 @@ pub(crate) async fn remove(shared: &Shared, snapshot: &str) -> Result<(), CopyFa
     {
         return restic.forget(&[id.to_owned()]).await;
     }
-    let path = Folder::Copies(name.to_owned()).path(&shared.copies_folder())?;
+    let path = Folder::Copies(name.to_owned()).path(&machine.copies_folder())?;
     let removed = files::blocking(move || fs::remove_dir_all(path)).await;
     removed
         .map_err(|error| CopyFailure::lasting(format!("can't delete repository {name}: {error}")))

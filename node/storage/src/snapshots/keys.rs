@@ -15,7 +15,8 @@ use shoal_scheduler::{
 };
 use tokio::time::timeout;
 
-use crate::{Shared, repository::ID_LENGTH, vault, wire, wire::Request};
+use super::Snapshots;
+use crate::{machine::Machine, repository::ID_LENGTH, vault, wire, wire::Request};
 
 const CREATION_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -46,19 +47,19 @@ pub(crate) fn first_of(view: &ClusterView, zone: Option<&str>) -> Option<String>
     found.map(|(id, _)| id)
 }
 
-impl Shared {
+impl Snapshots {
     /// The id of the key for new repositories. If there is none, the leader creates it, so that usually only one node does.
     pub(crate) async fn current_key(&self, slot: &str) -> Result<String, CopyFailure> {
-        let mut views = self.view.clone();
+        let mut views = self.machine.view.clone();
         let view = views.borrow().clone();
         let service = slot.rsplit_once('.').map_or(slot, |(service, _)| service);
         if view
             .services
             .values()
             .any(|one| one.spec.name == service && one.spec.is_per_zone())
-            || !self.calls.is_manager(self.me())
+            || !self.machine.calls.is_manager(self.machine.me())
         {
-            let zone = view.zone_of(self.me());
+            let zone = view.zone_of(self.machine.me());
             // The manager that asks for a snapshot may have created the key a moment ago.
             let usable = |view: &ClusterView| {
                 first_of(view, Some(zone)).filter(|first| {
@@ -81,10 +82,10 @@ impl Shared {
         }
         let leader = view
             .leader()
-            .filter(|leader| *leader != self.me() && first(&view).is_none());
+            .filter(|leader| *leader != self.machine.me() && first(&view).is_none());
         if let Some(leader) = leader {
             let asked = async {
-                wire::ask::<String>(self, leader, &Request::CreateKey)
+                wire::ask::<String>(&self.machine, leader, &Request::CreateKey)
                     .await
                     .ok()?;
                 views
@@ -103,7 +104,7 @@ impl Shared {
     pub(crate) async fn create_key(&self, zone: Option<&str>) -> Result<String, CopyFailure> {
         let first = |view: &ClusterView| first_of(view, zone);
         let _alone = self.creating_key.0.lock().await;
-        let mut views = self.view.clone();
+        let mut views = self.machine.view.clone();
         let view = views.borrow().clone();
         if let Some(id) = first(&view) {
             return Ok(id);
@@ -119,7 +120,7 @@ impl Shared {
         let name = |id| format!("key-of-copies-{}", short(id));
         let order =
             vault::order_for_managers(&view, name, labels, hex::encode(value).into_bytes().into());
-        (self.order)(order.await.map_err(failure)?);
+        (self.machine.order)(order.await.map_err(failure)?);
         let created = timeout(
             CREATION_TIME_MAX,
             views.wait_for(|view| first(view).is_some()),
@@ -128,7 +129,9 @@ impl Shared {
         let created = created.ok().and_then(|view| first(view.as_deref().ok()?));
         created.ok_or_else(|| failure("the agent can't store it".to_owned()))
     }
+}
 
+impl Machine {
     /// The password of the key with this id.
     pub(super) fn password(&self, key: &str) -> Result<String, CopyFailure> {
         let view = self.view.borrow().clone();

@@ -10,7 +10,8 @@ use shoal_membership::NodeId;
 use tokio::{process::Command, sync::OnceCell};
 
 use crate::{
-    Shared, files,
+    files,
+    machine::Machine,
     wire::{self, Request},
 };
 
@@ -61,11 +62,11 @@ impl RunName {
         format!("hostname {self}")
     }
 
-    pub(super) async fn has_ended(self, shared: &Shared) -> bool {
+    pub(super) async fn has_ended(self, machine: &Machine) -> bool {
         let run = self.to_string();
-        match self.node == shared.me() {
+        match self.node == machine.me() {
             true => has_ended_here(run).await,
-            false => wire::ask(shared, self.node, &Request::HasEnded { run }).await == Ok(true),
+            false => wire::ask(machine, self.node, &Request::HasEnded { run }).await == Ok(true),
         }
     }
 }

@@ -8,8 +8,9 @@ use futures_util::future::join_all;
 use shoal_scheduler::volume::CopyFailure;
 use tokio::{sync::watch, time::timeout};
 
+use super::Snapshots;
 use crate::{
-    Shared, locked,
+    locked,
     wire::{self, Request, Seat, Stage},
 };
 
@@ -93,14 +94,18 @@ fn missed() -> CopyFailure {
 }
 
 impl Seat {
-    pub(super) async fn reach(&self, shared: &Shared, stage: Stage) -> Result<(), CopyFailure> {
+    pub(super) async fn reach(
+        &self,
+        snapshots: &Snapshots,
+        stage: Stage,
+    ) -> Result<(), CopyFailure> {
         let node = self.node.parse().map_err(|_| missed())?;
         let waiting = async {
-            match node == shared.me() {
-                true => shared.meetings.attend(self, stage).await,
+            match node == snapshots.machine.me() {
+                true => snapshots.meetings.attend(self, stage).await,
                 false => {
                     wire::ask(
-                        shared,
+                        &snapshots.machine,
                         node,
                         &Request::Meet {
                             seat: self.clone(),

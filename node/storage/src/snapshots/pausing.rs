@@ -12,11 +12,12 @@ use shoal_runtime::docker::{PauseGuard, Paused};
 use shoal_scheduler::{recovery::RoundCost, view::harmless, volume::CopyFailure};
 use tokio::time::timeout;
 
+use super::Snapshots;
 use crate::{
-    Shared, files,
+    files,
     files::Fingerprint,
     locked,
-    reservation::Reservation,
+    machine::{Machine, reservation::Reservation},
     wire::{Seat, Stage},
 };
 
@@ -41,10 +42,10 @@ pub(crate) fn restarted() -> CopyFailure {
 }
 
 /// Resumes the tasks that an earlier run of the agent has paused, as soon as the engine answers.
-pub(crate) async fn resume_tasks(shared: Arc<Shared>) {
-    let notes = shared.paused_folder();
+pub(crate) async fn resume_tasks(machine: Arc<Machine>) {
+    let notes = machine.paused_folder();
     while files::is_empty(&notes).is_ok_and(|is_empty| !is_empty) {
-        if let Some(socket) = shared.engine.socket().map(PathBuf::from) {
+        if let Some(socket) = machine.engine.socket().map(PathBuf::from) {
             tokio::task::spawn_blocking(move || Paused::resume_all(&socket, &notes));
             return;
         }
@@ -54,7 +55,7 @@ pub(crate) async fn resume_tasks(shared: Arc<Shared>) {
 
 /// Volumes of this machine that are reserved for a snapshot. Two snapshots at a time would end each other's pauses.
 pub(crate) struct ReservedVolumes<'a> {
-    pub(crate) shared: &'a Shared,
+    pub(crate) snapshots: &'a Snapshots,
     /// Each volume's name, and the folder with its files.
     pub(crate) volumes: Vec<(String, PathBuf)>,
     /// Set if other snapshots must be from the same moment.
@@ -77,22 +78,23 @@ pub(crate) struct ReservedVolumes<'a> {
 impl<'a> ReservedVolumes<'a> {
     /// Waits until no other snapshot of these volumes is under way, for at most `limit`.
     pub(crate) async fn reserve(
-        shared: &'a Shared,
+        snapshots: &'a Snapshots,
         names: &[String],
         limit: Duration,
     ) -> Result<Self, CopyFailure> {
+        let machine = &*snapshots.machine;
         let (_reservation, mut volumes) =
-            (Reservation::of(shared, names, limit).await?, Vec::new());
+            (Reservation::of(machine, names, limit).await?, Vec::new());
         for name in names {
-            volumes.push((name.clone(), shared.existing(name).await?.contents()));
+            volumes.push((name.clone(), machine.existing(name).await?.contents()));
         }
         Ok(Self {
-            shared,
+            snapshots,
             volumes,
             seat: None,
             is_awaited: false,
             is_moving: false,
-            lacks_engine: !shared.has_engine(),
+            lacks_engine: !machine.has_engine(),
             paused_for: Mutex::default(),
             read_for: Mutex::default(),
             last_round: Mutex::default(),
@@ -114,7 +116,7 @@ impl<'a> ReservedVolumes<'a> {
     ) -> Result<(), CopyFailure> {
         for (name, folder) in self.volumes.clone() {
             let done = files::blocking(move || work(&folder)).await;
-            done.map_err(|error| self.shared.file_failure(&name, &error))?;
+            done.map_err(|error| self.snapshots.machine.file_failure(&name, &error))?;
         }
         Ok(())
     }
@@ -122,7 +124,7 @@ impl<'a> ReservedVolumes<'a> {
     /// Whether the files of all volumes are still in their folders. Restored data moves just before its task starts.
     pub(crate) async fn are_in_place(&self) -> Result<bool, CopyFailure> {
         for (name, folder) in &self.volumes {
-            if self.shared.existing(name).await?.contents() != *folder {
+            if self.snapshots.machine.existing(name).await?.contents() != *folder {
                 return Ok(false);
             }
         }
@@ -135,21 +137,25 @@ impl<'a> ReservedVolumes<'a> {
             return Err(CopyFailure::lasting(format!(
                 "{} is missing on {}",
                 missing.display(),
-                self.shared.own_name()
+                self.snapshots.machine.own_name()
             )));
         }
         let names: Vec<&str> = self.volumes.iter().map(|(name, _)| name.as_str()).collect();
         let taken = files::blocking(move || Fingerprint::of(&folders)).await;
-        taken.map_err(|error| self.shared.file_failure(&names.join(", "), &error))
+        taken.map_err(|error| {
+            self.snapshots
+                .machine
+                .file_failure(&names.join(", "), &error)
+        })
     }
 
     /// The containers of the tasks that write to the volumes.
     pub(crate) async fn writers(&self) -> Result<BTreeSet<String>, CopyFailure> {
         let mut writers = BTreeSet::new();
         for (name, _) in self.volumes.iter().filter(|_| !self.lacks_engine) {
-            let users = self.shared.engine.users_of(name).await;
+            let users = self.snapshots.machine.engine.users_of(name).await;
             let users = users
-                .map_err(|refusal| self.shared.engine_failure(refusal))?
+                .map_err(|refusal| self.snapshots.machine.engine_failure(refusal))?
                 .into_iter();
             writers.extend(
                 users
@@ -168,8 +174,8 @@ impl<'a> ReservedVolumes<'a> {
         for container in self.writers().await? {
             // An engine can't end such a command. So it runs on if nobody waits for it, and no second one starts.
             let (engine, commanded, command) = (
-                self.shared.engine.clone(),
-                self.shared.commanded.0.clone(),
+                self.snapshots.machine.engine.clone(),
+                self.snapshots.commanded.0.clone(),
                 command.to_owned(),
             );
             if !locked(&commanded).insert(container.clone()) {
@@ -185,7 +191,8 @@ impl<'a> ReservedVolumes<'a> {
             let Ok(Ok(ran)) = timeout(COMMAND_TIME_MAX, running).await else {
                 return Err(failure(format!("has not ended within {minutes} minutes")));
             };
-            let (status, output) = ran.map_err(|refusal| self.shared.engine_failure(refusal))?;
+            let (status, output) =
+                ran.map_err(|refusal| self.snapshots.machine.engine_failure(refusal))?;
             if status != 0 {
                 return Err(failure(format!(
                     "has failed with status {status}: {}",
@@ -201,8 +208,14 @@ impl<'a> ReservedVolumes<'a> {
         writers: BTreeSet<String>,
         limit: Duration,
     ) -> Result<(Vec<Paused>, Option<PauseGuard>), CopyFailure> {
-        let notes = self.shared.paused_folder();
-        let socket = self.shared.engine.socket().unwrap_or(&notes).to_owned();
+        let notes = self.snapshots.machine.paused_folder();
+        let socket = self
+            .snapshots
+            .machine
+            .engine
+            .socket()
+            .unwrap_or(&notes)
+            .to_owned();
         let paused = files::blocking(move || {
             let guard = (!writers.is_empty())
                 .then(|| PauseGuard::start(&socket, &notes, &writers, limit))
@@ -216,7 +229,7 @@ impl<'a> ReservedVolumes<'a> {
 
     async fn meet(&self, stage: Stage) -> Result<(), CopyFailure> {
         match &self.seat {
-            Some(seat) => seat.reach(self.shared, stage).await,
+            Some(seat) => seat.reach(self.snapshots, stage).await,
             None => Ok(()),
         }
     }
@@ -229,7 +242,7 @@ impl<'a> ReservedVolumes<'a> {
     ) -> Result<Option<T>, CopyFailure> {
         self.meet(Stage::Ready).await?;
         let writers = self.writers().await?;
-        let _commands_wait = self.shared.engine.begin_pause(&writers).await;
+        let _commands_wait = self.snapshots.machine.engine.begin_pause(&writers).await;
         let began = Instant::now();
         let pause = self.pause(writers.clone(), limit).await?;
         self.meet(Stage::Paused).await?;

@@ -22,9 +22,9 @@ use super::{
     restic_errors::{Cause, ResticError},
     salvage,
 };
-use crate::{Shared, files, repository};
+use crate::{files, machine::Machine, repository};
 
-impl Shared {
+impl Machine {
     pub(crate) fn is_damaged(&self, name: &str) -> bool {
         self.report
             .borrow()
@@ -46,26 +46,30 @@ impl Shared {
 }
 
 /// Reads a repository of this machine back.
-pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Result<(), ResticError> {
-    let repository = shared.copies_on(shared.me(), name)?;
-    let _alone = keeping::reserve(shared, name).await?;
-    let mut check = shared
+pub(crate) async fn verify(
+    machine: &Machine,
+    name: &str,
+    extent: Extent,
+) -> Result<(), ResticError> {
+    let repository = machine.copies_on(machine.me(), name)?;
+    let _alone = keeping::reserve(machine, name).await?;
+    let mut check = machine
         .report
         .borrow()
         .copies
         .get(name)
         .cloned()
         .unwrap_or_default();
-    let read = Restic(shared, &repository)
+    let read = Restic(machine, &repository)
         .read_back(&mut check, extent)
         .await;
     // A restore may have found damage in another part meanwhile.
-    check.is_damaged |= matches!(extent, Extent::NextPart(_)) && shared.is_damaged(name);
-    shared.update_report(|report| {
+    check.is_damaged |= matches!(extent, Extent::NextPart(_)) && machine.is_damaged(name);
+    machine.update_report(|report| {
         report.copies.insert(name.to_owned(), check);
     });
     if read.as_ref().is_err_and(ResticError::is_of_damaged_copy) {
-        shared.mark_damaged(name);
+        machine.mark_damaged(name);
     }
     read
 }
@@ -74,41 +78,41 @@ pub(crate) async fn verify(shared: &Shared, name: &str, extent: Extent) -> Resul
 ///
 /// Only this machine or the slot's home writes to the repository, and it asks this between two runs of restic. So a lock is left from a run
 /// that was interrupted. What that run has stored is added to the index, so that it need not cross the link again.
-pub(crate) async fn get_ready(shared: &Shared, name: &str) -> Result<Kept, CopyFailure> {
-    let (mut known, path) = (kept(shared, name)?, shared.copies_folder().join(name));
+pub(crate) async fn get_ready(machine: &Machine, name: &str) -> Result<Kept, CopyFailure> {
+    let (mut known, path) = (kept(machine, name)?, machine.copies_folder().join(name));
     if known.is_damaged || !known.exists {
-        let (copies, own) = (shared.copies_folder(), name.to_owned());
+        let (copies, own) = (machine.copies_folder(), name.to_owned());
         files::blocking(move || salvage::keep(&copies, &own))
             .await
-            .map_err(|error| shared.file_failure(name, &error))?;
+            .map_err(|error| machine.file_failure(name, &error))?;
     }
     if !known.exists && !known.ids.is_empty() {
         // Without its `config`, restic can neither read the repository nor create it again.
         let removed = files::blocking(move || fs::remove_dir_all(path)).await;
-        removed.map_err(|error| shared.file_failure(name, &error))?;
+        removed.map_err(|error| machine.file_failure(name, &error))?;
         known.ids.clear();
     } else if known.exists && known.is_damaged {
-        let _alone = keeping::reserve(shared, name).await?;
-        drop_damaged_files(shared, name).await?;
+        let _alone = keeping::reserve(machine, name).await?;
+        drop_damaged_files(machine, name).await?;
         // Without ids, the home makes a snapshot even if its files have not changed.
         known = Kept {
             ids: Vec::new(),
-            ..kept(shared, name)?
+            ..kept(machine, name)?
         };
     } else if known.exists && !repository::entries(&path.join("locks")).is_empty() {
         let _alone = (
-            keeping::reserve_writing(shared, name).await?,
-            keeping::reserve(shared, name).await?,
+            keeping::reserve_writing(machine, name).await?,
+            keeping::reserve(machine, name).await?,
         );
-        let repository = shared.copies_on(shared.me(), name)?;
-        let restic = Restic(shared, &repository);
+        let repository = machine.copies_on(machine.me(), name)?;
+        let restic = Restic(machine, &repository);
         for command in [["unlock", "--remove-all"], ["rebuild-index", "--quiet"]] {
             restic
                 .diagnose(Run::of(command))
                 .await
                 .inspect_err(|error| {
                     if error.is_of_damaged_copy() {
-                        shared.mark_damaged(name)
+                        machine.mark_damaged(name)
                     }
                 })?;
         }
@@ -129,16 +133,16 @@ fn is_intact(path: &Path) -> io::Result<bool> {
 }
 
 /// Deletes the damaged files of a repository, or all of it if it can't be opened.
-async fn drop_damaged_files(shared: &Shared, name: &str) -> Result<(), CopyFailure> {
+async fn drop_damaged_files(machine: &Machine, name: &str) -> Result<(), CopyFailure> {
     let (repository, top) = (
-        shared.copies_on(shared.me(), name)?,
-        shared.copies_folder().join(name),
+        machine.copies_on(machine.me(), name)?,
+        machine.copies_folder().join(name),
     );
-    let (restic, folder) = (Restic(shared, &repository), top.clone());
+    let (restic, folder) = (Restic(machine, &repository), top.clone());
     let failure = |error| {
         CopyFailure::lasting(format!(
             "{} can't repair its copy: {error}",
-            shared.own_name()
+            machine.own_name()
         ))
     };
     let deleting = files::blocking(move || {
@@ -190,10 +194,10 @@ async fn is_complete(restic: Restic<'_>, id: &str) -> Result<bool, CopyFailure> 
 }
 
 /// Ends a repair. `new`: the id of the snapshot for which the home has read all its files.
-pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(), CopyFailure> {
-    let repository = shared.copies_on(shared.me(), name)?;
-    let restic = Restic(shared, &repository);
-    let _alone = keeping::reserve(shared, name).await?;
+pub(crate) async fn finish(machine: &Machine, name: &str, new: &str) -> Result<(), CopyFailure> {
+    let repository = machine.copies_on(machine.me(), name)?;
+    let restic = Restic(machine, &repository);
+    let _alone = keeping::reserve(machine, name).await?;
     match restic.check(&[]).await {
         Err(error) if error.cause == Cause::Damage => {
             let mut older = Vec::new();
@@ -209,12 +213,12 @@ pub(crate) async fn finish(shared: &Shared, name: &str, new: &str) -> Result<(),
         }
         checked => checked?,
     }
-    let (copies, own) = (shared.copies_folder(), name.to_owned());
+    let (copies, own) = (machine.copies_folder(), name.to_owned());
     files::blocking(move || salvage::release(&copies, &own))
         .await
-        .map_err(|error| shared.file_failure(name, &error))?;
+        .map_err(|error| machine.file_failure(name, &error))?;
     tracing::info!(repository = %name, "a damaged copy of volumes is repaired");
-    shared.update_report(|report| {
+    machine.update_report(|report| {
         report.copies.remove(name);
     });
     Ok(())

@@ -28,8 +28,7 @@ use super::{
     restic_errors::{Cause, ResticError, explain, first_errors, unreadable},
     standstill::standstill,
 };
-use crate::rsync::CONFINE;
-use crate::{Shared, repository::ID_LENGTH};
+use crate::{machine::Machine, repository::ID_LENGTH, rsync::CONFINE};
 
 /// The host of all snapshots. With one name for all machines, restic finds the last snapshot even after a move.
 pub(crate) const HOST: &str = "shoal";
@@ -111,7 +110,7 @@ impl Listed {
 
 /// restic with one repository.
 #[derive(Clone, Copy)]
-pub(crate) struct Restic<'a>(pub(crate) &'a Shared, pub(crate) &'a Repository);
+pub(crate) struct Restic<'a>(pub(crate) &'a Machine, pub(crate) &'a Repository);
 
 impl Restic<'_> {
     /// The id of the repository. `None`: it does not exist.
@@ -275,7 +274,7 @@ impl Restic<'_> {
     where
         F: Future<Output = Result<Vec<u8>, E>>,
     {
-        let shared = self.0;
+        let parts = self.0;
         let (node, folder) = match &self.1.location {
             Location::Remote(address) => return work(address.clone(), false).await,
             Location::OnNode { node, folder } => (
@@ -285,8 +284,8 @@ impl Restic<'_> {
                 folder,
             ),
         };
-        if node == shared.me() {
-            let path = folder.path(&shared.copies_folder())?;
+        if node == parts.me() {
+            let path = folder.path(&parts.copies_folder())?;
             return work(format!("local:{}", path.display()), false).await;
         }
         let listening = async {
@@ -301,7 +300,7 @@ impl Restic<'_> {
         tokio::select! {
             biased;
             // restic would try again for minutes.
-            failure = forward(shared, &listener, node, folder, &authorization, rate) => Err(failure.into()),
+            failure = forward(parts, &listener, node, folder, &authorization, rate) => Err(failure.into()),
             output = work(address, true) => output,
         }
     }

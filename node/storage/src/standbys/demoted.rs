@@ -13,7 +13,7 @@ use shoal_scheduler::{
 use shoal_standby::Round;
 
 use super::{Held, history, slot_of};
-use crate::{Shared, locked, snapshots::keys::keys};
+use crate::{locked, machine::Machine, snapshots::keys::keys};
 
 /// What is known about the data of which a standby is a copy.
 #[derive(Clone, Copy, Debug)]
@@ -47,12 +47,12 @@ fn fate(original: Original, taken_at: u64) -> Fate {
     }
 }
 
-fn original(shared: &Shared, view: &ClusterView, slot: &str, round: &Round) -> Original {
+fn original(machine: &Machine, view: &ClusterView, slot: &str, round: &Round) -> Original {
     let is_other_and_up = |node: NodeId| {
         let status = view.nodes.get(&node).map(|node| node.status);
         node != view.this_node && status == Some(NodeStatus::Ready)
     };
-    let overview = shared.overview.borrow().clone();
+    let overview = machine.overview.borrow().clone();
     if let Some(data) = overview.copied.iter().find(|one| one.name == slot) {
         let of_data = view
             .copies
@@ -66,7 +66,7 @@ fn original(shared: &Shared, view: &ClusterView, slot: &str, round: &Round) -> O
             false => Original::Endangered,
         };
     }
-    let data = shared.data.borrow().clone();
+    let data = machine.data.borrow().clone();
     let mut volumes = data.volumes.iter().filter(|one| {
         let name = name_on_engine(&one.name, &one.service, &one.slot.to_string(), "");
         round.volumes.contains(&name)
@@ -79,8 +79,8 @@ fn original(shared: &Shared, view: &ClusterView, slot: &str, round: &Round) -> O
 
 /// Whether this machine is demoted, and deleting the standby drops no data. Puts it into the history if that is necessary.
 /// Workers keep the standbys of services for each zone.
-pub(super) async fn may_delete(shared: &Shared, held: &Held) -> bool {
-    let view = shared.view.borrow().clone();
+pub(super) async fn may_delete(machine: &Machine, held: &Held) -> bool {
+    let view = machine.view.borrow().clone();
     let is_demoted = view
         .nodes
         .get(&view.this_node)
@@ -97,13 +97,13 @@ pub(super) async fn may_delete(shared: &Shared, held: &Held) -> bool {
         return !held.standby.is_bad();
     };
     match fate(
-        original(shared, &view, slot_of(&held.name), &round),
+        original(machine, &view, slot_of(&held.name), &round),
         round.taken_at,
     ) {
         Fate::Keep => false,
         Fate::Delete => true,
         Fate::Archive => {
-            let archived = history::archive(shared, held, None, None, history::Turn::Urgent).await;
+            let archived = history::archive(machine, held, None, None, history::Turn::Urgent).await;
             if let Err(failure) = &archived
                 && !std::mem::replace(&mut locked(&held.state).was_left_on_worker, true)
             {

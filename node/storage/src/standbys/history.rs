@@ -9,10 +9,10 @@ use shoal_membership::NodeId;
 use shoal_scheduler::volume::CopyFailure;
 use shoal_standby::Round;
 
-use super::Held;
+use super::{Held, Standbys};
 use crate::{
-    Shared,
     files::{self, SPARE_BYTES},
+    machine::Machine,
     repository,
     snapshots::{
         keeping, raw_links, repairing,
@@ -49,15 +49,15 @@ impl Held {
     }
 
     /// The id of the snapshot with the same files as a round.
-    pub(crate) fn snapshot_of(&self, shared: &Shared, round: &str) -> Option<String> {
+    pub(crate) fn snapshot_of(&self, machine: &Machine, round: &str) -> Option<String> {
         let note = self.note();
         (note.round == round
-            && repository::ids_in(&shared.copies_folder().join(&self.name))
+            && repository::ids_in(&machine.copies_folder().join(&self.name))
                 .contains(&note.snapshot))
         .then_some(note.snapshot)
     }
 
-    pub(super) fn needs_snapshot(&self, shared: &Shared) -> bool {
+    pub(super) fn needs_snapshot(&self, machine: &Machine) -> bool {
         let note = self.note();
         let is_time = wall_time::now().as_secs().abs_diff(note.at)
             >= note
@@ -65,15 +65,15 @@ impl Held {
                 .abs_diff(note.since.unwrap_or(note.at))
                 .clamp(EVERY_MIN, EVERY);
         self.standby.newest_round().is_some_and(|round| {
-            shared.is_damaged(&self.name)
-                || (is_time && self.snapshot_of(shared, &round.id).is_none())
+            machine.is_damaged(&self.name)
+                || (is_time && self.snapshot_of(machine, &round.id).is_none())
         })
     }
 
     /// Stores volumes of the round that the files have.
     async fn store(
         &self,
-        shared: &Shared,
+        machine: &Machine,
         repository: &Repository,
         (round, names): (&Round, &[String]),
         mut arguments: Vec<String>,
@@ -87,10 +87,10 @@ impl Held {
         if volumes.len() != names.len() {
             return Err(CopyFailure::lasting("the standby lacks a volume".to_owned()).into());
         }
-        let (listed, scratch) = (volumes.clone(), shared.scratch_folder());
+        let (listed, scratch) = (volumes.clone(), machine.scratch_folder());
         let links = files::blocking(move || raw_links::list(&listed, &scratch?))
             .await
-            .map_err(|error| shared.file_failure(raw_links::LIST, &error))?;
+            .map_err(|error| machine.file_failure(raw_links::LIST, &error))?;
         volumes.extend(
             links
                 .path()
@@ -108,7 +108,7 @@ impl Held {
                 .map(|(name, value)| (name.to_owned(), value.to_owned())),
         );
         arguments.push(format!("--time={}", time.strftime("%Y-%m-%d %H:%M:%S")));
-        Restic(shared, &frugal)
+        Restic(machine, &frugal)
             .store(Run {
                 volumes: &volumes,
                 ..Run::of(arguments)
@@ -126,27 +126,27 @@ pub(super) enum Turn {
 
 /// Puts the newest round into the history, and returns the id of its snapshot. `only`: the id that the round must have.
 pub(super) async fn archive(
-    shared: &Shared,
+    machine: &Machine,
     held: &Held,
     only: Option<&str>,
     purpose: Option<Purpose>,
     turn: Turn,
 ) -> Result<String, CopyFailure> {
     let name = &held.name;
-    let id = held.read(shared, |round| async move {
+    let id = held.read(machine, |round| async move {
         if let Some(id) = only.filter(|id| *id != round.id) {
             return Err(CopyFailure::lasting(format!(
                 "a newer round has replaced standby {id}: choose another id from shoal snapshot ls"
             )));
         }
-        match held.snapshot_of(shared, &round.id) {
-            Some(id) if purpose.is_none() && !shared.is_damaged(name) => Ok(id),
+        match held.snapshot_of(machine, &round.id) {
+            Some(id) if purpose.is_none() && !machine.is_damaged(name) => Ok(id),
             _ => {
                 let _turn = match turn {
-                    Turn::Urgent => shared.budget.urgent().await,
+                    Turn::Urgent => machine.budget.urgent().await,
                     Turn::Taken => None,
                 };
-                add_snapshot(shared, held, &round, purpose).await
+                add_snapshot(machine, held, &round, purpose).await
             }
         }
     });
@@ -154,17 +154,17 @@ pub(super) async fn archive(
 }
 
 async fn add_snapshot(
-    shared: &Shared,
+    machine: &Machine,
     held: &Held,
     round: &Round,
     purpose: Option<Purpose>,
 ) -> Result<String, CopyFailure> {
-    let (name, repository) = (&held.name, shared.copies_on(shared.me(), &held.name)?);
-    let kept = repairing::get_ready(shared, name).await?;
+    let (name, repository) = (&held.name, machine.copies_on(machine.me(), &held.name)?);
+    let kept = repairing::get_ready(machine, name).await?;
     let no_room = || {
         CopyFailure::lasting(format!(
             "{} has too little room on its disk for a snapshot",
-            shared.own_name()
+            machine.own_name()
         ))
     };
     if !kept.exists && kept.free_bytes < round.bytes.saturating_add(2 * SPARE_BYTES) {
@@ -179,30 +179,30 @@ async fn add_snapshot(
         .chain(kept.is_damaged.then(|| "--force".to_owned()))
         .collect();
     let storing = async {
-        let _alone = keeping::reserve_writing(shared, name).await?;
-        if !keeping::kept(shared, name)?.exists {
-            Restic(shared, &repository).run(Run::of(["init"])).await?;
+        let _alone = keeping::reserve_writing(machine, name).await?;
+        if !keeping::kept(machine, name)?.exists {
+            Restic(machine, &repository).run(Run::of(["init"])).await?;
         }
-        held.store(shared, &repository, (round, &round.volumes), arguments)
+        held.store(machine, &repository, (round, &round.volumes), arguments)
             .await
     };
     // The rounds need the rest of the disk more.
     let filling_up = async {
-        while keeping::free_bytes(shared) >= 2 * SPARE_BYTES {
+        while keeping::free_bytes(machine) >= 2 * SPARE_BYTES {
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
     };
     let id = tokio::select! {
         biased;
         () = filling_up => return Err(no_room()),
-        stored = storing => stored.inspect_err(|error| if error.is_of_damaged_copy() { shared.mark_damaged(name) })?,
+        stored = storing => stored.inspect_err(|error| if error.is_of_damaged_copy() { machine.mark_damaged(name) })?,
     };
     if purpose == Some(Purpose::SetAside) {
-        salvage::note(&shared.copies_folder(), &id)
-            .map_err(|error| shared.file_failure(name, &error))?;
+        salvage::note(&machine.copies_folder(), &id)
+            .map_err(|error| machine.file_failure(name, &error))?;
     }
     if kept.is_damaged {
-        repairing::finish(shared, name, &id).await?;
+        repairing::finish(machine, name, &id).await?;
     }
     let at = wall_time::now().as_secs();
     let note = Note {
@@ -218,15 +218,16 @@ async fn add_snapshot(
 
 /// The id of a snapshot with the files of a copy, which may be a round. With a purpose, a round gets a new snapshot.
 pub(crate) async fn as_snapshot(
-    shared: &Shared,
+    standbys: &Standbys,
     keeper: NodeId,
     copy: &str,
     purpose: Option<Purpose>,
 ) -> Result<String, CopyFailure> {
+    let machine = &*standbys.machine;
     let (_, id) = repository::split(copy)?;
-    if keeper != shared.me() && shared.knows_standbys(keeper) {
+    if keeper != machine.me() && machine.knows_standbys(keeper) {
         return wire::ask(
-            shared,
+            machine,
             keeper,
             &Request::Archive {
                 copy: copy.to_owned(),
@@ -235,39 +236,39 @@ pub(crate) async fn as_snapshot(
         )
         .await;
     }
-    if keeper == shared.me() {
-        crate::other_disk::check(shared)?;
+    if keeper == machine.me() {
+        crate::other_disk::check(machine)?;
     }
-    let Some(held) = shared
+    let Some(held) = standbys
         .standby_with(copy)
         .await
-        .filter(|_| keeper == shared.me())
+        .filter(|_| keeper == machine.me())
     else {
         return Ok(id.to_owned());
     };
-    if let Some(snapshot) = held.snapshot_of(shared, id).filter(|_| purpose.is_none()) {
+    if let Some(snapshot) = held.snapshot_of(machine, id).filter(|_| purpose.is_none()) {
         return Ok(snapshot);
     }
-    archive(shared, &held, Some(id), purpose, Turn::Urgent).await
+    archive(machine, &held, Some(id), purpose, Turn::Urgent).await
 }
 
 /// Stores parts of one round for a backup, each with its volumes and its tag. Returns the ids of their snapshots.
 pub(crate) async fn back_up(
-    shared: &Shared,
+    standbys: &Standbys,
     copy: &str,
     repository: &Repository,
     parts: &[(Vec<String>, String)],
 ) -> Result<Vec<String>, CopyFailure> {
-    let held = &shared
+    let held = &standbys
         .standby_with(copy)
         .await
         .ok_or_else(|| CopyFailure::lasting("the copy is no standby".to_owned()))?;
-    let storing = held.read(shared, |round| async move {
+    let storing = held.read(&standbys.machine, |round| async move {
         let mut ids = Vec::new();
         for (volumes, tag) in parts {
             ids.push(
                 held.store(
-                    shared,
+                    &standbys.machine,
                     repository,
                     (&round, volumes),
                     vec![format!("--tag={tag}")],

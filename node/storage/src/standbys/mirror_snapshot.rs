@@ -32,19 +32,24 @@ impl<'a> MirrorSnapshot<'a> {
     /// `None`: the volumes are not all in one image whose helper makes snapshots, or need none.
     pub(super) fn prepare(subject: &'a ReservedVolumes<'a>, found: &Outcome) -> Option<Self> {
         (found.bytes_changed >= BYTES_MIN || found.entries >= ENTRIES_MIN).then_some(())?;
-        subject.shared.places_of_mirrors().iter().find_map(|place| {
-            let volumes = subject.volumes.iter().map(|(name, path)| {
-                Some((
-                    name.clone(),
-                    path.strip_prefix(place.mount_point()).ok()?.to_owned(),
-                ))
-            });
-            Some(Self {
-                subject,
-                volumes: volumes.collect::<Option<_>>()?,
-                snapshot: Snapshot::prepare(place).ok()?.into(),
+        subject
+            .snapshots
+            .mirrors
+            .places_of_mirrors()
+            .iter()
+            .find_map(|place| {
+                let volumes = subject.volumes.iter().map(|(name, path)| {
+                    Some((
+                        name.clone(),
+                        path.strip_prefix(place.mount_point()).ok()?.to_owned(),
+                    ))
+                });
+                Some(Self {
+                    subject,
+                    volumes: volumes.collect::<Option<_>>()?,
+                    snapshot: Snapshot::prepare(place).ok()?.into(),
+                })
             })
-        })
     }
 
     async fn step<T: Send + 'static>(
@@ -57,7 +62,7 @@ impl<'a> MirrorSnapshot<'a> {
             .map_err(|error| {
                 CopyFailure::lasting(format!(
                     "the snapshot of the mirror on {} has failed: {error}",
-                    self.subject.shared.own_name()
+                    self.subject.snapshots.machine.own_name()
                 ))
             })
     }

@@ -26,27 +26,45 @@ use std::{
 use shoal_api_types::repository::Folder;
 use shoal_membership::NodeId;
 use shoal_scheduler::volume::CopyFailure;
-use shoal_standby::{Baseline, Error, Round, Standby};
+use shoal_standby::{Error, Round, Standby};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
 use self::threads::Priority;
 use crate::{
-    Shared, locked,
+    locked,
+    machine::Machine,
+    mirrors::Mirrors,
     other_disk::{STANDBYS, STANDBYS_IN_ENGINE},
     repository,
+    snapshots::Snapshots,
 };
 
 /// The level of features with which a node knows standbys.
 const LEVEL: u32 = 6;
 
-#[derive(Default)]
+/// This machine's standbys, and what it knows about those of its own data.
 pub(crate) struct Standbys {
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) mirrors: Arc<Mirrors>,
+    pub(crate) snapshots: Arc<Snapshots>,
     held: Mutex<BTreeMap<String, Arc<Held>>>,
-    /// What this node remembers as a home: for each standby and keeper, the baseline and the size of the volumes.
-    baselines: Mutex<BTreeMap<(String, NodeId), (Baseline, u64)>>,
+    baselines: session::Baselines,
     /// The rounds that users' restores have chosen, by the names that partial copies would have.
     pub(crate) chosen: Mutex<BTreeMap<String, String>>,
+}
+
+impl Standbys {
+    pub(crate) fn new(snapshots: &Arc<Snapshots>) -> Self {
+        Self {
+            machine: snapshots.machine.clone(),
+            mirrors: snapshots.mirrors.clone(),
+            snapshots: snapshots.clone(),
+            held: Default::default(),
+            baselines: Default::default(),
+            chosen: Default::default(),
+        }
+    }
 }
 
 /// A standby of this machine.
@@ -86,7 +104,7 @@ pub(crate) fn slot_of(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-impl Shared {
+impl Machine {
     pub(crate) fn uses_standbys(&self) -> bool {
         self.view
             .borrow()
@@ -149,13 +167,15 @@ impl Shared {
             ),
         }
     }
+}
 
+impl Standbys {
     /// It need not exist on the disk.
     pub(crate) async fn standby(&self, name: &str) -> Result<Arc<Held>, CopyFailure> {
-        let folder = self.standbys_folder().await.ok_or_else(|| {
+        let folder = self.machine.standbys_folder().await.ok_or_else(|| {
             CopyFailure::interruption(format!(
                 "the container engine of {} does not answer",
-                self.own_name()
+                self.machine.own_name()
             ))
         })?;
         let standby = Standby::at(Folder::Copies(name.to_owned()).path(&folder)?);
@@ -169,7 +189,7 @@ impl Shared {
                 state: Mutex::default(),
             })
         };
-        Ok(locked(&self.standbys.held)
+        Ok(locked(&self.held)
             .entry(name.to_owned())
             .or_insert_with(new)
             .clone())
@@ -177,7 +197,7 @@ impl Shared {
 
     /// Whether the standby of a slot is getting its first round now.
     pub(crate) fn is_filling_standby(&self, slot: &str) -> bool {
-        let all = Vec::from_iter(locked(&self.standbys.held).values().cloned());
+        let all = Vec::from_iter(locked(&self.held).values().cloned());
         all.iter().any(|held| {
             slot_of(&held.name) == slot
                 && held.standby.round().is_none()
@@ -187,7 +207,7 @@ impl Shared {
 
     /// The size of the volumes of a slot of this node, as of their last round.
     pub(crate) fn copied_bytes(&self, slot: &str) -> Option<u64> {
-        let all = locked(&self.standbys.baselines);
+        let all = locked(&self.baselines);
         all.iter()
             .filter(|((name, _), _)| slot_of(name) == slot)
             .map(|(_, (_, bytes))| *bytes)
@@ -198,6 +218,7 @@ impl Shared {
     pub(crate) async fn all_standbys(&self) -> Vec<Arc<Held>> {
         let mut all = Vec::new();
         for name in self
+            .machine
             .standbys_folder()
             .await
             .as_deref()
@@ -221,8 +242,8 @@ impl Shared {
 }
 
 /// Notes that a volume's data leaves this machine. A standby from before its arrival is older than the files that stay here.
-pub(crate) async fn note_departure(shared: &Shared, volume: &String) {
-    for held in shared.all_standbys().await {
+pub(crate) async fn note_departure(standbys: &Standbys, volume: &String) {
+    for held in standbys.all_standbys().await {
         let round = held.standby.newest_round();
         if round.is_some_and(|round| round.volumes.contains(volume))
             && let Err(error) = held.note_unknown_descent()
@@ -246,7 +267,7 @@ fn names_in(folder: &Path) -> Vec<String> {
 
 impl Held {
     /// Also tells users if the standby is bad.
-    fn failure(&self, shared: &Shared, error: &Error) -> CopyFailure {
+    fn failure(&self, machine: &Machine, error: &Error) -> CopyFailure {
         if matches!(error, Error::NoRoom) {
             locked(&self.state).ran_full = Some((
                 Instant::now(),
@@ -254,21 +275,21 @@ impl Held {
             ));
         }
         if self.standby.is_bad() {
-            shared.mark_damaged(&self.name);
+            machine.mark_damaged(&self.name);
         }
-        CopyFailure::lasting(format!("on {}, {error}", shared.own_name()))
+        CopyFailure::lasting(format!("on {}, {error}", machine.own_name()))
     }
 
     /// Does blocking work. It keeps its locks until it has ended, even if nobody waits for it any more.
     async fn work<L: Send + 'static, T: Send + 'static>(
         &self,
-        shared: &Shared,
+        machine: &Machine,
         (locks, priority): (L, Priority),
         work: impl FnOnce(&Standby) -> Result<T, Error> + Send + 'static,
     ) -> Result<(L, T), CopyFailure> {
         let standby = self.standby.clone();
         let done = threads::run(priority, move || work(&standby).map(|done| (locks, done))).await;
-        done.map_err(|error| self.failure(shared, &error))
+        done.map_err(|error| self.failure(machine, &error))
     }
 
     /// The folder with a folder for each volume. See [`Self::read`].
@@ -302,21 +323,21 @@ impl Held {
     /// Reads the files of the newest round. Further rounds wait in the journal, and a failover ends the reading.
     pub(crate) async fn read<T, F: Future<Output = Result<T, CopyFailure>>>(
         &self,
-        shared: &Shared,
+        machine: &Machine,
         reading: impl FnOnce(Round) -> F,
     ) -> Result<T, CopyFailure> {
         let stop = locked(&self.state).readers.clone();
         let work = async {
             let lock = self.files.clone().lock_owned().await;
             let (_lock, round) = self
-                .work(shared, (lock, Priority::Low), whole_round)
+                .work(machine, (lock, Priority::Low), whole_round)
                 .await?;
             reading(round).await
         };
         stop.run_until_cancelled(work).await.unwrap_or_else(|| {
             Err(CopyFailure::interruption(format!(
                 "{} needs its standby for the app",
-                shared.own_name()
+                machine.own_name()
             )))
         })
     }

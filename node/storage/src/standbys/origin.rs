@@ -7,8 +7,8 @@ use std::{fs, io, path::PathBuf};
 
 use super::session::Session;
 use crate::{
-    Shared,
     files::{self, Fingerprint},
+    machine::Machine,
     snapshots::restic::{Listed, Restic, Run},
     wire::{self, Request},
 };
@@ -33,16 +33,16 @@ pub(crate) async fn of_snapshot(restic: Restic<'_>, id: &str) -> Option<u64> {
         .ok()
 }
 
-pub(crate) fn note_of(shared: &Shared, slot: &str) -> PathBuf {
-    shared
+pub(crate) fn note_of(machine: &Machine, slot: &str) -> PathBuf {
+    machine
         .data_dir
         .join("origins")
         .join(blake3::hash(slot.as_bytes()).to_hex().as_str())
 }
 
 /// Notes from which files the data of a slot on this machine descends.
-pub(crate) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Result<()> {
-    let note = note_of(shared, slot);
+pub(crate) fn note(machine: &Machine, slot: &str, origin: Option<u64>) -> io::Result<()> {
+    let note = note_of(machine, slot);
     note.parent().map_or(Ok(()), fs::create_dir_all)?;
     fs::write(
         &note,
@@ -51,17 +51,20 @@ pub(crate) fn note(shared: &Shared, slot: &str, origin: Option<u64>) -> io::Resu
     shoal_host::flush::tree(&note)
 }
 
-pub(crate) fn noted(shared: &Shared, slot: &str) -> Option<u64> {
-    fs::read_to_string(note_of(shared, slot)).ok()?.parse().ok()
+pub(crate) fn noted(machine: &Machine, slot: &str) -> Option<u64> {
+    fs::read_to_string(note_of(machine, slot))
+        .ok()?
+        .parse()
+        .ok()
 }
 
 /// Whether the present data of a slot is known to descend from exactly the files in these folders.
 pub(super) async fn is_continued(
-    shared: &Shared,
+    machine: &Machine,
     slot: &str,
     volumes: Vec<(String, PathBuf)>,
 ) -> bool {
-    let home = shared
+    let home = machine
         .overview
         .borrow()
         .copied
@@ -69,12 +72,12 @@ pub(super) async fn is_continued(
         .find(|one| one.name == slot)
         .and_then(|one| one.home.parse().ok());
     // No copy has had the files that are left out.
-    let Some(home) = home.filter(|_| !shared.has_exclusions(volumes.iter().map(|one| &one.0)))
+    let Some(home) = home.filter(|_| !machine.has_exclusions(volumes.iter().map(|one| &one.0)))
     else {
         return false;
     };
     let Ok(Some(origin)) = wire::ask(
-        shared,
+        machine,
         home,
         &Request::Origin {
             slot: slot.to_owned(),
@@ -86,7 +89,7 @@ pub(super) async fn is_continued(
     };
     let folders = Vec::from_iter(volumes.iter().map(|(_, folder)| folder.clone()));
     // A round has another kind of fingerprint than a snapshot.
-    Session::survey(shared, volumes)
+    Session::survey(machine, volumes)
         .await
         .is_ok_and(|own| own.fingerprint == Some(origin))
         || files::blocking(move || Fingerprint::of_unused(&folders))

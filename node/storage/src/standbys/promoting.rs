@@ -19,11 +19,14 @@ use shoal_standby::{Aliases, Pass, Round, Standby};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
-    Held, answers, origin, replacing, session::Session, slot_of, threads::Priority, whole_round,
+    Held, Standbys, answers, origin, replacing, session::Session, slot_of, threads::Priority,
+    whole_round,
 };
 use crate::{
-    Shared, files, locked, repository,
-    reservation::Reservation,
+    files, locked,
+    machine::{Machine, reservation::Reservation},
+    repository,
+    snapshots::Snapshots,
     wire::{self, Request, RoundOffer},
 };
 
@@ -37,12 +40,12 @@ pub(super) struct Descent {
 }
 
 impl Descent {
-    fn file(shared: &Shared, slot: &str) -> PathBuf {
-        origin::note_of(shared, slot).with_extension("round")
+    fn file(machine: &Machine, slot: &str) -> PathBuf {
+        origin::note_of(machine, slot).with_extension("round")
     }
 
-    pub(super) fn of(shared: &Shared, slot: &str) -> Self {
-        let bytes = fs::read(Self::file(shared, slot)).unwrap_or_default();
+    pub(super) fn of(machine: &Machine, slot: &str) -> Self {
+        let bytes = fs::read(Self::file(machine, slot)).unwrap_or_default();
         let parts = bytes.split_first_chunk();
         parts
             .map(|(round, aliases)| Self {
@@ -77,16 +80,17 @@ impl Held {
 
 /// Gets a keeper's copy into this machine's standby. Returns false if that copy is a snapshot.
 pub(crate) async fn bring(
-    shared: &Shared,
+    standbys: &Standbys,
     keeper: NodeId,
     copy: &str,
 ) -> Result<bool, CopyFailure> {
+    let machine = &*standbys.machine;
     // The keeper may have passed it on before.
-    let is_here = shared
+    let is_here = standbys
         .standby_with(copy)
         .await
-        .is_some_and(|held| keeper == shared.me() || !held.standby.is_bad());
-    if is_here || keeper == shared.me() || !shared.knows_standbys(keeper) {
+        .is_some_and(|held| keeper == machine.me() || !held.standby.is_bad());
+    if is_here || keeper == machine.me() || !machine.knows_standbys(keeper) {
         return Ok(is_here);
     }
     struct Expecting(Arc<Held>);
@@ -95,11 +99,11 @@ pub(crate) async fn bring(
             locked(&self.0.state).expected = None;
         }
     }
-    let expecting = Expecting(shared.standby(repository::split(copy)?.0).await?);
+    let expecting = Expecting(standbys.standby(repository::split(copy)?.0).await?);
     locked(&expecting.0.state).expected = Some(keeper);
     std::mem::take(&mut locked(&expecting.0.state).readers).cancel();
     wire::ask(
-        shared,
+        machine,
         keeper,
         &Request::PassOn {
             copy: copy.to_owned(),
@@ -109,20 +113,25 @@ pub(crate) async fn bring(
 }
 
 /// The other side of [`bring`].
-pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<bool, CopyFailure> {
-    crate::other_disk::check(shared)?;
-    let Some(held) = shared.standby_with(copy).await else {
+pub(crate) async fn pass_on(
+    standbys: &Standbys,
+    to: NodeId,
+    copy: &str,
+) -> Result<bool, CopyFailure> {
+    let machine = &*standbys.machine;
+    crate::other_disk::check(machine)?;
+    let Some(held) = standbys.standby_with(copy).await else {
         return Ok(false);
     };
     let (_locks, (round, aliases)) = held
-        .work(shared, (held.seize().await, Priority::High), |standby| {
+        .work(machine, (held.seize().await, Priority::High), |standby| {
             Ok((whole_round(standby)?, standby.aliases().unwrap_or_default()))
         })
         .await?;
     let volumes = repository::entries(&held.standby.files())
         .into_iter()
         .map(|name| (name.clone(), held.standby.files().join(name)));
-    let mut session = Session::new(shared, &held.name, volumes.collect(), aliases);
+    let mut session = Session::new(machine, &held.name, volumes.collect(), aliases);
     // The round may be older than a pattern.
     session.exclusions.clear();
     session.recorded = vec![repository::split(copy)?.1.to_owned()];
@@ -137,7 +146,7 @@ pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<b
     if !session.connect(&[to], &offer, 0).await.remove(0)? {
         return Err(CopyFailure::lasting(format!(
             "{} has too little room on its disk for {} MiB",
-            shared.name_of(to),
+            machine.name_of(to),
             round.bytes.div_ceil(1 << 20)
         )));
     }
@@ -147,7 +156,7 @@ pub(crate) async fn pass_on(shared: &Shared, to: NodeId, copy: &str) -> Result<b
 
 /// A standby that was checked, and that nothing else uses.
 pub(crate) struct Promotion<'a> {
-    shared: &'a Shared,
+    snapshots: &'a Snapshots,
     held: Arc<Held>,
     locks: Arc<[OwnedMutexGuard<()>; 2]>,
     pub(crate) round: Round,
@@ -156,12 +165,13 @@ pub(crate) struct Promotion<'a> {
 }
 
 impl<'a> Promotion<'a> {
-    pub(crate) async fn begin(shared: &'a Shared, copy: &str) -> Result<Self, CopyFailure> {
+    pub(crate) async fn begin(standbys: &'a Standbys, copy: &str) -> Result<Self, CopyFailure> {
+        let machine = &*standbys.machine;
         let (name, id) = repository::split(copy)?;
-        let held = shared.standby(name).await?;
+        let held = standbys.standby(name).await?;
         // Its repair may take long.
         if held.standby.is_bad() {
-            return Err(held.failure(shared, &shoal_standby::Error::Bad));
+            return Err(held.failure(machine, &shoal_standby::Error::Bad));
         }
         let checking = |standby: &Standby| {
             Ok(match standby.round().filter(|_| standby.is_taken()) {
@@ -173,11 +183,11 @@ impl<'a> Promotion<'a> {
             })
         };
         let (locks, (round, aliases)) = held
-            .work(shared, (held.seize().await, Priority::High), checking)
+            .work(machine, (held.seize().await, Priority::High), checking)
             .await?;
         match answers(&round, id) {
             true => Ok(Self {
-                shared,
+                snapshots: &standbys.snapshots,
                 held,
                 locks: locks.into(),
                 round,
@@ -185,7 +195,7 @@ impl<'a> Promotion<'a> {
             }),
             false => Err(CopyFailure::interruption(format!(
                 "{} no longer has standby {id}",
-                shared.own_name()
+                machine.own_name()
             ))),
         }
     }
@@ -196,18 +206,19 @@ impl<'a> Promotion<'a> {
 
     /// Replaces volumes of this machine. Returns the snapshot with their earlier data, if they had any of their own.
     pub(crate) async fn restore(mut self, slot: &str, volumes: &[SavedVolume]) -> SnapshotResult {
-        let (shared, mut waiting, mut replaced) = (self.shared, Vec::new(), Vec::new());
+        let (snapshots, mut waiting, mut replaced) = (self.snapshots, Vec::new(), Vec::new());
         for saved in volumes
             .iter()
             .filter(|one| !one.is_former || self.round.volumes.contains(&one.volume.name))
         {
             let name = &saved.volume.name;
-            let found = shared
+            let found = snapshots
+                .machine
                 .volume(name)
                 .await
-                .map_err(|refusal| shared.engine_failure(refusal))?;
+                .map_err(|refusal| snapshots.machine.engine_failure(refusal))?;
             if self.source(name).exists() {
-                replacing::check_unused(shared, name, true).await?;
+                replacing::check_unused(&snapshots.machine, name, true).await?;
                 waiting.push(saved);
                 if !self.succeeds(found, saved).await {
                     replaced.push(saved.clone());
@@ -221,7 +232,7 @@ impl<'a> Promotion<'a> {
                 )));
             }
         }
-        let aside = replacing::set_aside(shared, slot, &replaced, true).await?;
+        let aside = replacing::set_aside(snapshots, slot, &replaced, true).await?;
         for saved in waiting {
             // No snapshot need have this data, and the takeover may still fail.
             let mark = CopyMark {
@@ -241,10 +252,10 @@ impl<'a> Promotion<'a> {
     /// Whether a volume only has what a move has left behind before this round.
     async fn succeeds(&self, found: Option<LocalVolume>, saved: &SavedVolume) -> bool {
         let Some(found) = found.filter(|one| {
-            self.round.home != self.shared.me().to_string()
+            self.round.home != self.snapshots.machine.me().to_string()
                 && one.mismatch().is_none()
                 && !one.is_mirrored()
-                && !self.shared.has_exclusions([&one.name])
+                && !self.snapshots.machine.has_exclusions([&one.name])
         }) else {
             return false;
         };
@@ -263,29 +274,31 @@ impl<'a> Promotion<'a> {
         labels: HashMap<String, String>,
         mark: CopyMark,
     ) -> Result<(), CopyFailure> {
-        let (shared, slot) = (self.shared, slot_of(&self.held.name));
-        let real = shared
+        let (snapshots, slot) = (self.snapshots, slot_of(&self.held.name));
+        let real = snapshots
+            .machine
             .engine
             .create_volume(name, labels)
             .await
-            .map_err(|refusal| shared.engine_failure(refusal))?;
+            .map_err(|refusal| snapshots.machine.engine_failure(refusal))?;
         if let Some(aliases) = self.aliases.take() {
             let descent = [&self.round.number.to_le_bytes()[..], &aliases.to_bytes()].concat();
-            origin::note(shared, slot, self.round.fingerprint)
-                .and_then(|()| fs::write(Descent::file(shared, slot), descent))
-                .map_err(|error| shared.file_failure(name, &error))?;
+            origin::note(&snapshots.machine, slot, self.round.fingerprint)
+                .and_then(|()| fs::write(Descent::file(&snapshots.machine, slot), descent))
+                .map_err(|error| snapshots.machine.file_failure(name, &error))?;
         }
-        crate::folders::departures::note_arrival(shared, name, mark.sent_by.is_some()).await;
-        let (source, is_mirrored) = (self.source(name), shared.has_replica_of(name));
+        crate::folders::departures::note_arrival(&snapshots.machine, name, mark.sent_by.is_some())
+            .await;
+        let (source, is_mirrored) = (self.source(name), snapshots.mirrors.has_replica_of(name));
         let _alone = Reservation::of(
-            shared,
+            &snapshots.machine,
             &Vec::from_iter(is_mirrored.then(|| name.to_owned())),
             WAIT_MAX,
         )
         .await?;
-        shared.note_detached(name);
+        snapshots.mirrors.note_detached(name);
         let placing = self.held.work(
-            shared,
+            &snapshots.machine,
             (self.locks.clone(), Priority::High),
             move |standby| {
                 let source = within_reach(standby, source, &real.data)?;

@@ -11,10 +11,11 @@ use shoal_scheduler::{
 
 use super::origin;
 use crate::{
-    Shared,
     care::Care,
-    files, repository,
-    snapshots::{keeping, pausing::ReservedVolumes, salvage},
+    files,
+    machine::Machine,
+    repository,
+    snapshots::{Snapshots, keeping, pausing::ReservedVolumes, salvage},
 };
 
 /// The file beside the data of a volume that has had copies.
@@ -45,17 +46,17 @@ pub(crate) fn mark_of(saved: &SavedVolume) -> CopyMark {
 }
 
 pub(crate) async fn check_unused(
-    shared: &Shared,
+    machine: &Machine,
     name: &str,
     counts_readers: bool,
 ) -> Result<(), CopyFailure> {
-    let users = shared.engine.users_of(name).await;
-    let users = users.map_err(|refusal| shared.engine_failure(refusal))?;
+    let users = machine.engine.users_of(name).await;
+    let users = users.map_err(|refusal| machine.engine_failure(refusal))?;
     match users.iter().find(|user| user.may_write || counts_readers) {
         Some(user) => Err(CopyFailure::interruption(format!(
             "container {} on {} uses volume {name}",
             user.name,
-            shared.own_name()
+            machine.own_name()
         ))),
         None => Ok(()),
     }
@@ -78,13 +79,16 @@ pub(crate) fn mark_as_left(volume: &LocalVolume, mark: &CopyMark) -> io::Result<
 }
 
 /// Checks that these volumes are as a move has left them, so that the app can go on with them.
-pub(crate) async fn check_left_behind(shared: &Shared, volumes: &[SavedVolume]) -> SnapshotResult {
+pub(crate) async fn check_left_behind(
+    machine: &Machine,
+    volumes: &[SavedVolume],
+) -> SnapshotResult {
     for saved in volumes {
         let name = &saved.volume.name;
-        let found = shared.existing(name).await?;
+        let found = machine.existing(name).await?;
         let holding = holding(&found)
             .await
-            .map_err(|error| shared.file_failure(name, &error))?;
+            .map_err(|error| machine.file_failure(name, &error))?;
         let mark = CopyMark::of(&found.data).unwrap_or_default();
         if holding != Holding::Left
             || found.is_mirrored()
@@ -94,7 +98,7 @@ pub(crate) async fn check_left_behind(shared: &Shared, volumes: &[SavedVolume]) 
                 "volume {name} is no longer as its move has left it"
             )));
         }
-        crate::folders::departures::note_arrival(shared, name, false).await;
+        crate::folders::departures::note_arrival(machine, name, false).await;
     }
     Ok(None)
 }
@@ -113,25 +117,26 @@ async fn has_own_data(volume: &LocalVolume, will_replace: bool) -> io::Result<bo
 /// snapshot. `will_replace`: also count volumes that Shoal has created for another service or not
 /// at all.
 pub(crate) async fn set_aside(
-    shared: &Shared,
+    snapshots: &Snapshots,
     slot: &str,
     volumes: &[SavedVolume],
     will_replace: bool,
 ) -> SnapshotResult {
+    let machine = &*snapshots.machine;
     let (mut own, mut folders) = (Vec::new(), Vec::new());
-    for saved in volumes.iter().filter(|_| shared.engine.mounts().is_some()) {
+    for saved in volumes.iter().filter(|_| machine.engine.mounts().is_some()) {
         let name = &saved.volume.name;
-        let found = shared
+        let found = machine
             .engine
             .volume(name)
             .await
-            .map_err(|refusal| shared.engine_failure(refusal))?;
+            .map_err(|refusal| machine.engine_failure(refusal))?;
         match found.as_ref().and_then(LocalVolume::mismatch) {
             // The newest writes may be on that disk.
             Some(mismatch @ Mismatch::Unmounted(_)) => {
                 return Err(CopyFailure::interruption(format!(
                     "on {}, {mismatch}",
-                    shared.own_name()
+                    machine.own_name()
                 )));
             }
             // If data arrives, this folder is kept under another name.
@@ -148,9 +153,9 @@ pub(crate) async fn set_aside(
         if let Some(found) = found
             && has_own_data(&found, will_replace)
                 .await
-                .map_err(|error| shared.file_failure(name, &error))?
+                .map_err(|error| machine.file_failure(name, &error))?
         {
-            check_unused(shared, name, false).await?;
+            check_unused(machine, name, false).await?;
             let files = found.contents();
             let state = files::blocking(move || CopyMark::state_of(&files)).await;
             own.push((found, mark_of(saved), state.ok()));
@@ -160,43 +165,43 @@ pub(crate) async fn set_aside(
         return Ok(None);
     }
     let (mut aside, began) = (None, shoal_host::wall_time::now());
-    if will_replace || !origin::is_continued(shared, slot, folders).await {
-        let name = format!("{}/{slot}", shared.current_key(slot).await?);
+    if will_replace || !origin::is_continued(machine, slot, folders).await {
+        let name = format!("{}/{slot}", snapshots.current_key(slot).await?);
         let names: Vec<String> = own.iter().map(|(found, ..)| found.name.clone()).collect();
         // In the repository with the slot's history, the data costs only its differences.
         let (_turn, tags) = (
-            shared.budget.urgent().await,
+            machine.budget.urgent().await,
             [keeping::tag_of(Purpose::SetAside)],
         );
-        let subject = ReservedVolumes::reserve(shared, &names, WAIT_MAX).await?;
+        let subject = ReservedVolumes::reserve(snapshots, &names, WAIT_MAX).await?;
         let id = subject
             .capture_at_home(&name, &Care::of(None, Duration::ZERO), &tags)
             .await?;
-        salvage::note(&shared.copies_folder(), &id)
-            .map_err(|error| shared.file_failure(slot, &error))?;
+        salvage::note(&machine.copies_folder(), &id)
+            .map_err(|error| machine.file_failure(slot, &error))?;
         aside = Some(format!("{name}/{id}"));
     }
     for (found, mark, state) in own {
         CopyMark::note_snapshot(&found.data, aside.as_deref())
             .and_then(|()| mark.put_as_of(&found.data, began))
             .and_then(|()| state.map_or(Ok(()), |state| mark.add_state(&found.data, state)))
-            .map_err(|error| shared.file_failure(&found.name, &error))?;
+            .map_err(|error| machine.file_failure(&found.name, &error))?;
     }
     Ok(aside)
 }
 
 /// The snapshot in which the data of these volumes was set aside, unless a task has used them since, or a user has deleted it.
-pub(crate) async fn still_aside(shared: &Shared, volumes: &[SavedVolume]) -> Option<String> {
+pub(crate) async fn still_aside(machine: &Machine, volumes: &[SavedVolume]) -> Option<String> {
     let mut found = Vec::new();
     for one in volumes {
-        found.extend(shared.volume(&one.volume.name).await.ok().flatten());
+        found.extend(machine.volume(&one.volume.name).await.ok().flatten());
     }
     found
         .iter()
         .filter_map(|one| CopyMark::snapshot_of(&one.data))
         .find(|snapshot| {
             repository::split(snapshot).is_ok_and(|(name, id)| {
-                repository::ids_in(&shared.copies_folder().join(name))
+                repository::ids_in(&machine.copies_folder().join(name))
                     .iter()
                     .any(|kept| kept == id)
             })

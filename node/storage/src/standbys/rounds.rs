@@ -14,11 +14,11 @@ use shoal_scheduler::{
 use shoal_standby::{Pass, Round};
 use tokio::time::{sleep, timeout};
 
-use super::{mirror_snapshot::MirrorSnapshot, promoting::Descent, session::Session};
+use super::{Standbys, mirror_snapshot::MirrorSnapshot, promoting::Descent, session::Session};
 use crate::{
-    Shared,
     care::Care,
     locked,
+    machine::Machine,
     snapshots::pausing::{ReservedVolumes, long_pause, restarted},
     wire::RoundOffer,
 };
@@ -50,17 +50,23 @@ impl<'a> ReservedVolumes<'a> {
     /// Also returns for each keeper whether it has room. `is_patient`: see [`RoundOffer`].
     async fn connect(
         &self,
+        standbys: &'a Standbys,
         (name, data): (&str, u64),
         keepers: &[NodeId],
         rate: u64,
         is_patient: bool,
     ) -> Result<(Session<'a>, Vec<Result<bool, CopyFailure>>), CopyFailure> {
-        let Descent { round, aliases } = Descent::of(self.shared, super::slot_of(name));
-        let mut session = Session::new(self.shared, name, self.volumes.clone(), aliases);
+        let Descent { round, aliases } = Descent::of(&self.snapshots.machine, super::slot_of(name));
+        let mut session =
+            Session::new(&self.snapshots.machine, name, self.volumes.clone(), aliases);
+        session.baselines = Some(&standbys.baselines);
         if self.is_moving {
             session.exclusions.clear();
         }
-        let may_move = self.shared.has_planned_work(super::slot_of(name));
+        let may_move = self
+            .snapshots
+            .machine
+            .has_planned_work(super::slot_of(name));
         for exclusions in session.exclusions.values_mut() {
             exclusions.spares_copies = may_move;
         }
@@ -88,8 +94,9 @@ impl<'a> ReservedVolumes<'a> {
             .rsplit_once('.')
             .unwrap_or_default()
             .0;
-        let may_settle =
-            !must_meet && !self.is_awaited && !self.shared.is_stopped_for_snapshot(service);
+        let may_settle = !must_meet
+            && !self.is_awaited
+            && !self.snapshots.machine.is_stopped_for_snapshot(service);
         if may_settle && session.outcome.has_changes && self.writers().await?.is_empty() {
             // A former home can then tell that it has nothing newer than this round.
             sleep(SETTLE).await;
@@ -131,9 +138,10 @@ impl<'a> ReservedVolumes<'a> {
         }
         // Only many changes need that folder.
         let paused = Pass::Paused(
-            self.shared
+            self.snapshots
+                .machine
                 .scratch_folder()
-                .unwrap_or_else(|_| self.shared.data_dir.clone()),
+                .unwrap_or_else(|_| self.snapshots.machine.data_dir.clone()),
         );
         let passed = self
             .while_paused(limit, async { timeout(limit, session.pass(paused)).await })
@@ -147,13 +155,20 @@ impl<'a> ReservedVolumes<'a> {
     /// Sends most changes to the keepers of these jobs, without a pause. Their next round builds on that.
     pub(crate) async fn send_ahead(
         &self,
+        standbys: &'a Standbys,
         name: &str,
         jobs: &[SnapshotJob],
         care: &Care,
     ) -> Result<(), CopyFailure> {
         let keepers = Vec::from_iter(recorded_copies(jobs).into_keys());
         let (mut session, _) = self
-            .connect((name, data_of(jobs)), &keepers, care.rate_max, true)
+            .connect(
+                standbys,
+                (name, data_of(jobs)),
+                &keepers,
+                care.rate_max,
+                true,
+            )
             .await?;
         if !session.keepers().is_empty() {
             session.catch_up().await?;
@@ -166,6 +181,7 @@ impl<'a> ReservedVolumes<'a> {
     /// if nothing has changed.
     pub(crate) async fn round(
         &self,
+        standbys: &'a Standbys,
         name: &str,
         jobs: &[SnapshotJob],
         care: &Care,
@@ -174,7 +190,7 @@ impl<'a> ReservedVolumes<'a> {
         let (recorded, data) = (recorded_copies(jobs), data_of(jobs));
         let keepers = Vec::from_iter(recorded.keys().copied());
         let (mut session, welcomes) = self
-            .connect((name, data), &keepers, care.rate_max, false)
+            .connect(standbys, (name, data), &keepers, care.rate_max, false)
             .await?;
         session.recorded = recorded
             .values()
@@ -207,7 +223,7 @@ impl<'a> ReservedVolumes<'a> {
             }
             let is_consistent = self.complete(&mut session, care.pause_max).await?;
             round.insert(session.new_round(data)).has_only_dump =
-                !is_consistent && pause_of_dump(self.shared, &jobs[0]).is_some();
+                !is_consistent && pause_of_dump(&self.snapshots.machine, &jobs[0]).is_some();
         }
         // A disk may have gone in the middle.
         if !self.are_in_place().await? {
@@ -247,8 +263,8 @@ fn data_of(jobs: &[SnapshotJob]) -> u64 {
 }
 
 /// The longest pause, if the volumes have a command that dumps their data.
-pub(crate) fn pause_of_dump(shared: &Shared, job: &SnapshotJob) -> Option<Duration> {
-    let view = shared.view.borrow();
+pub(crate) fn pause_of_dump(machine: &Machine, job: &SnapshotJob) -> Option<Duration> {
+    let view = machine.view.borrow();
     let mut specs = view.services.values().map(|one| &one.spec).filter(|spec| {
         job.volumes
             .iter()
@@ -260,9 +276,9 @@ pub(crate) fn pause_of_dump(shared: &Shared, job: &SnapshotJob) -> Option<Durati
 }
 
 /// The name of the standby that the target of a move keeps of its volumes.
-pub(crate) fn standby_for(shared: &Shared, copy: &VolumeCopy) -> Option<String> {
-    let (view, data) = (shared.view.borrow().clone(), shared.data.borrow().clone());
-    let slot = shared
+pub(crate) fn standby_for(machine: &Machine, copy: &VolumeCopy) -> Option<String> {
+    let (view, data) = (machine.view.borrow().clone(), machine.data.borrow().clone());
+    let slot = machine
         .overview
         .borrow()
         .copied
@@ -280,7 +296,7 @@ pub(crate) fn standby_for(shared: &Shared, copy: &VolumeCopy) -> Option<String> 
         .copies
         .iter()
         .flat_map(|one| &one.kept)
-        .filter(|one| one.node == copy.to && shared.uses_standbys());
+        .filter(|one| one.node == copy.to && machine.uses_standbys());
     kept.filter_map(|one| data.repositories.get(&one.id))
         .find(|name| super::slot_of(name) == slot)
         .cloned()
@@ -295,13 +311,13 @@ pub(crate) enum Moved {
 }
 
 pub(crate) async fn for_move(
-    shared: &Shared,
+    standbys: &Standbys,
     name: &str,
     copy: &VolumeCopy,
     tell_progress: &(impl Fn(u64, u64) + Sync),
 ) -> Result<Moved, CopyFailure> {
     let mut subject = ReservedVolumes::reserve(
-        shared,
+        &standbys.snapshots,
         &Vec::from_iter(copy.volumes.iter().map(|one| one.name.clone())),
         WAIT_MAX,
     )
@@ -314,7 +330,13 @@ pub(crate) async fn for_move(
         .min()
         .unwrap_or(0);
     let (mut session, mut welcomes) = subject
-        .connect((name, data), &[copy.to], copy.rate_max, !copy.is_last)
+        .connect(
+            standbys,
+            (name, data),
+            &[copy.to],
+            copy.rate_max,
+            !copy.is_last,
+        )
         .await?;
     if !welcomes.remove(0)? {
         return Ok(Moved::NoRoom);

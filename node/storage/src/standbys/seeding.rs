@@ -9,14 +9,14 @@ use shoal_standby::{Aliases, Pass};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{Held, replacing, session::Session, slot_of};
-use crate::{Shared, files, locked, repository};
+use crate::{files, locked, machine::Machine, repository};
 
 /// The file in the folder of a standby that is being filled.
 const BEGUN: &str = "seeding";
 
 /// The volumes of a slot that this machine still has. `None`: the engine does not answer.
-async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String, PathBuf>> {
-    let names = shared
+async fn outdated_volumes(machine: &Machine, slot: &str) -> Option<BTreeMap<String, PathBuf>> {
+    let names = machine
         .overview
         .borrow()
         .copied
@@ -26,7 +26,7 @@ async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String
         .clone();
     let mut all = BTreeMap::new();
     for name in names {
-        let found = shared.volume(&name).await.ok()?.filter(|one| {
+        let found = machine.volume(&name).await.ok()?.filter(|one| {
             (CopyMark::of(&one.data).is_some() || replacing::was_copied(&one.data))
                 && one.mismatch().is_none()
         });
@@ -42,7 +42,7 @@ async fn outdated_volumes(shared: &Shared, slot: &str) -> Option<BTreeMap<String
 
 /// Fills an empty standby. That makes no round, so nothing ever starts from these files. `bytes`: the size of the present data.
 pub(super) async fn seed(
-    shared: &Shared,
+    machine: &Machine,
     held: &Held,
     index: OwnedMutexGuard<()>,
     bytes: u64,
@@ -57,7 +57,7 @@ pub(super) async fn seed(
         return index;
     }
     let volumes = Vec::from_iter(
-        outdated_volumes(shared, slot_of(&held.name))
+        outdated_volumes(machine, slot_of(&held.name))
             .await
             .unwrap_or_default(),
     );
@@ -66,7 +66,7 @@ pub(super) async fn seed(
         .unwrap_or(0)
         .saturating_sub(bytes);
     if volumes.is_empty()
-        || !Session::survey(shared, volumes.clone())
+        || !Session::survey(machine, volumes.clone())
             .await
             .is_ok_and(|found| found.bytes + files::SPARE_BYTES < room)
     {
@@ -75,7 +75,7 @@ pub(super) async fn seed(
     // Without the note, the home sends the rest after a crash.
     let _ = fs::write(&note, "");
     let stop = locked(&held.state).readers.clone();
-    let mut session = Session::new(shared, &held.name, volumes, Aliases::default());
+    let mut session = Session::new(machine, &held.name, volumes, Aliases::default());
     let copying = async {
         session.connect_here(held.standby.clone(), index).await?;
         // After a power cut, or on a failing disk, a file may have its old times and other contents.
@@ -85,7 +85,7 @@ pub(super) async fn seed(
     if let Some(Err(failure)) = stop.run_until_cancelled(copying).await {
         tracing::warn!(standby = %held.name, error = %failure.reason, "can't begin a standby with this machine's outdated files: the home sends the rest");
     }
-    if !shared.stop.is_cancelled() {
+    if !machine.stop.is_cancelled() {
         let _ = fs::remove_file(note);
     }
     held.lock_index().await

@@ -12,12 +12,11 @@ use tokio::{
 };
 
 use super::{
-    Held, history, seeding,
+    Held, Standbys, history, seeding,
     threads::{self, Priority},
     upkeep,
 };
 use crate::{
-    Shared,
     files::{self, SPARE_BYTES},
     locked,
     snapshots::keeping,
@@ -31,7 +30,7 @@ const NEWS_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 struct Serving {
-    shared: Arc<Shared>,
+    standbys: Arc<Standbys>,
     held: Arc<Held>,
     from: NodeId,
     /// Whether another keeper sends its round, for a failover.
@@ -42,9 +41,13 @@ impl Keeper for Serving {
     /// A home that has not heard of a failover must not overwrite the rounds of its successor.
     fn check_sender(&self) -> Result<(), Error> {
         let expected = locked(&self.held.state).expected;
-        let home = self.shared.home_of(&self.held.name);
+        let home = self.standbys.machine.home_of(&self.held.name);
         let is_allowed = [expected, home].contains(&Some(self.from))
-            || (home.is_none() && self.shared.has_left_data(self.from, &self.held.name));
+            || (home.is_none()
+                && self
+                    .standbys
+                    .machine
+                    .has_left_data(self.from, &self.held.name));
         is_allowed.then_some(()).ok_or_else(|| {
             Error::Refused("the data is known to belong to another machine".to_owned())
         })
@@ -59,18 +62,21 @@ impl Keeper for Serving {
 }
 
 pub(crate) async fn serve(
-    shared: &Arc<Shared>,
+    standbys: &Arc<Standbys>,
     from: NodeId,
     offer: RoundOffer,
     mut send: SendStream,
     recv: RecvStream,
 ) {
-    let (stop, priority) = (shared.stop.child_token(), Priority::of(offer.is_awaited));
+    let (stop, priority) = (
+        standbys.machine.stop.child_token(),
+        Priority::of(offer.is_awaited),
+    );
     let preparing = async {
-        let held = shared.standby(&offer.name).await?;
+        let held = standbys.standby(&offer.name).await?;
         let is_passed_on = locked(&held.state).expected == Some(from);
         let serving = Serving {
-            shared: shared.clone(),
+            standbys: standbys.clone(),
             held,
             from,
             is_passed_on,
@@ -82,7 +88,7 @@ pub(crate) async fn serve(
         })
         .await;
         serving.check_sender().map_err(|error| {
-            CopyFailure::interruption(format!("on {}, {error}", shared.own_name()))
+            CopyFailure::interruption(format!("on {}, {error}", standbys.machine.own_name()))
         })?;
         std::mem::replace(&mut locked(&serving.held.state).session, stop.clone()).cancel();
 
@@ -95,7 +101,7 @@ pub(crate) async fn serve(
         let busy = || {
             CopyFailure::interruption(format!(
                 "{} is still preparing its standby",
-                shared.own_name()
+                standbys.machine.own_name()
             ))
         };
         Ok(prepared
@@ -128,7 +134,7 @@ pub(crate) async fn serve(
         threads::blocking((recv, send), &stop, Arc::new(Duration::MAX.into())),
     );
     match held
-        .work(shared, (lock, priority), move |standby| {
+        .work(&standbys.machine, (lock, priority), move |standby| {
             standby.receive(&mut input, &mut output, &serving)
         })
         .await
@@ -139,10 +145,14 @@ pub(crate) async fn serve(
             if round != before && !is_passed_on {
                 held.note_round_of_home();
             }
-            upkeep::tell_round(shared, &held).await;
-            drop(tokio::spawn(shared.stop.clone().run_until_cancelled_owned(
-                upkeep::after_round(shared.clone(), held),
-            )))
+            upkeep::tell_round(&standbys.machine, &held).await;
+            drop(tokio::spawn(
+                standbys
+                    .machine
+                    .stop
+                    .clone()
+                    .run_until_cancelled_owned(upkeep::after_round(standbys.clone(), held)),
+            ))
         }
         Err(failure) => {
             tracing::warn!(standby = %held.name, error = %failure.reason, "can't take a round of copies")
@@ -158,9 +168,12 @@ impl Serving {
         index: OwnedMutexGuard<()>,
     ) -> Result<Option<OwnedMutexGuard<()>>, CopyFailure> {
         let Self {
-            shared, held, from, ..
+            standbys,
+            held,
+            from,
+            ..
         } = &self;
-        crate::other_disk::check(shared)?;
+        crate::other_disk::check(&standbys.machine)?;
         let round = held
             .standby
             .newest_round()
@@ -177,7 +190,7 @@ impl Serving {
                 || (round.home != from.to_string() && round.number != offer.continues)
         }) && !held.standby.is_bad()
             && let Err(failure) =
-                history::archive(shared, held, None, None, history::Turn::Urgent).await
+                history::archive(&standbys.machine, held, None, None, history::Turn::Urgent).await
         {
             // An earlier home of the same data sets its files aside when it returns.
             if round.data != offer.data {
@@ -190,23 +203,27 @@ impl Serving {
         }
         let index = if held.standby.is_ready() {
             let keeper = self.clone();
-            held.work(shared, (index, Priority::of(offer.is_awaited)), move |_| {
-                keeper.apply()
-            })
+            held.work(
+                &standbys.machine,
+                (index, Priority::of(offer.is_awaited)),
+                move |_| keeper.apply(),
+            )
             .await?
             .0
         } else {
             let locks = (index, held.files.clone().lock_owned().await);
             let ((index, _), ()) = held
-                .work(shared, (locks, Priority::Low), Standby::prepare)
+                .work(&standbys.machine, (locks, Priority::Low), Standby::prepare)
                 .await?;
             index
         };
         if self.is_passed_on {
             (held.note_unknown_descent())
-                .map_err(|error| shared.file_failure(&held.name, &error))?;
+                .map_err(|error| standbys.machine.file_failure(&held.name, &error))?;
         }
-        Ok(Some(seeding::seed(shared, held, index, offer.bytes).await))
+        Ok(Some(
+            seeding::seed(&standbys.machine, held, index, offer.bytes).await,
+        ))
     }
 
     /// `had`: the size of its last round.
@@ -222,7 +239,7 @@ impl Serving {
             .ran_full
             .is_some_and(|(at, then)| at.elapsed() < FULL_FOR && free < then + SPARE_BYTES);
         !has_failed
-            && keeping::free_bytes(&self.shared) >= SPARE_BYTES
+            && keeping::free_bytes(&self.standbys.machine) >= SPARE_BYTES
             && (fits(had)
                 || files::usage(folder, Duration::MAX)
                     .await

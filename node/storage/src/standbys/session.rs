@@ -1,6 +1,7 @@
 //! The sending side of one round: connects to keepers, makes passes, and commits.
 
 use std::{
+    collections::BTreeMap,
     num::NonZeroU64,
     os::unix::net::UnixStream,
     path::PathBuf,
@@ -16,15 +17,17 @@ use shoal_host::{entropy, mount_table::MountTable, wall_time};
 use shoal_membership::NodeId;
 use shoal_runtime::docker::disks_inside;
 use shoal_scheduler::{recovery::RoundCost, view::harmless, volume::CopyFailure};
-use shoal_standby::{Aliases, Error, Link, Outcome, Pass, Round, Sender, Standby, Volume};
+use shoal_standby::{
+    Aliases, Baseline, Error, Link, Outcome, Pass, Round, Sender, Standby, Volume,
+};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::threads::{self, Priority};
 use crate::{
-    Shared,
     excluding::ByVolume,
     locked,
+    machine::Machine,
     wire::{Call, Request, RoundOffer, Welcome},
 };
 
@@ -37,8 +40,13 @@ const WELCOME_MARGIN: Duration = Duration::from_secs(40);
 /// How many rounds the cluster's record may be behind.
 const REPLACED_MAX: usize = 16;
 
+/// What a home remembers: for each standby and keeper, the baseline and the size of the volumes.
+pub(super) type Baselines = std::sync::Mutex<BTreeMap<(String, NodeId), (Baseline, u64)>>;
+
 pub(crate) struct Session<'a> {
-    shared: &'a Shared,
+    machine: &'a Machine,
+    /// `None`: each keeper is asked for all that it has.
+    pub(super) baselines: Option<&'a Baselines>,
     pub(super) name: String,
     volumes: Vec<(String, PathBuf)>,
     pub(super) exclusions: ByVolume,
@@ -82,7 +90,7 @@ fn sources(volumes: &[(String, PathBuf)], exclusions: &ByVolume) -> Result<Vec<V
 impl<'a> Session<'a> {
     /// `name`: that of the standbys.
     pub(crate) fn new(
-        shared: &'a Shared,
+        machine: &'a Machine,
         name: &str,
         volumes: Vec<(String, PathBuf)>,
         aliases: Aliases,
@@ -94,13 +102,14 @@ impl<'a> Session<'a> {
                 aliases,
                 clock: wall_time::now,
             },
-            shared.stop.child_token(),
+            machine.stop.child_token(),
         );
         Self {
-            shared,
+            machine,
+            baselines: None,
             name: name.to_owned(),
-            exclusions: (shared.excluding)
-                .of(&shared.view.borrow(), volumes.iter().map(|one| &one.0)),
+            exclusions: (machine.excluding)
+                .of(&machine.view.borrow(), volumes.iter().map(|one| &one.0)),
             volumes,
             keepers: Vec::new(),
             recorded: Vec::new(),
@@ -122,7 +131,7 @@ impl<'a> Session<'a> {
                 CopyFailure::lasting(format!("in {names}, {error}"))
             }
             (names, error) => self
-                .shared
+                .machine
                 .file_failure(&names, &std::io::Error::other(error)),
         }
     }
@@ -131,34 +140,30 @@ impl<'a> Session<'a> {
     pub(crate) async fn bytes(&self, keepers: &[NodeId]) -> Result<u64, CopyFailure> {
         let known = keepers
             .iter()
-            .map(|node| {
-                Some(
-                    locked(&self.shared.standbys.baselines)
-                        .get(&(self.name.clone(), *node))?
-                        .1,
-                )
-            })
+            .map(|node| Some(locked(self.baselines?).get(&(self.name.clone(), *node))?.1))
             .min()
             .flatten();
         match known {
             Some(bytes) => Ok(bytes),
-            None => Ok(Self::survey(self.shared, self.volumes.clone()).await?.bytes),
+            None => Ok(Self::survey(self.machine, self.volumes.clone())
+                .await?
+                .bytes),
         }
     }
 
     /// Looks at all files, and reads none.
     pub(crate) async fn survey(
-        shared: &Shared,
+        machine: &Machine,
         volumes: Vec<(String, PathBuf)>,
     ) -> Result<Outcome, CopyFailure> {
-        Ok(Self::survey_with_cost(shared, volumes).await?.0)
+        Ok(Self::survey_with_cost(machine, volumes).await?.0)
     }
 
     pub(crate) async fn survey_with_cost(
-        shared: &Shared,
+        machine: &Machine,
         volumes: Vec<(String, PathBuf)>,
     ) -> Result<(Outcome, RoundCost), CopyFailure> {
-        let mut session = Session::new(shared, "", volumes, Aliases::default());
+        let mut session = Session::new(machine, "", volumes, Aliases::default());
         Ok((session.pass(Pass::Ahead).await?, session.cost()))
     }
 
@@ -178,29 +183,29 @@ impl<'a> Session<'a> {
         rate: u64,
     ) -> Vec<Result<bool, CopyFailure>> {
         self.priority = Priority::of(offer.is_awaited);
-        let (shared, stop, patience) = (self.shared, &self.stop, &self.patience);
-        let priority = self.priority;
+        let (machine, stop, patience) = (self.machine, &self.stop, &self.patience);
+        let (priority, baselines) = (self.priority, self.baselines);
         let connecting = keepers.iter().copied().map(|node| async move {
-            let mut call = Call::open(shared, node, &Request::Round(offer.clone())).await?;
+            let mut call = Call::open(machine, node, &Request::Round(offer.clone())).await?;
             let welcome =
                 tokio::time::timeout(offer.preparation_max() + WELCOME_MARGIN, call.answer()).await;
             let Welcome::Ready(round) =
-                welcome.map_err(|_| link_failure(shared, node, &Error::Disconnected))??
+                welcome.map_err(|_| link_failure(machine, node, &Error::Disconnected))??
             else {
                 return Ok(None);
             };
             call.send
                 .yield_and_limit(NonZeroU64::new(rate.div_ceil(keepers.len() as u64)));
             let (input, output) = threads::blocking((call.recv, call.send), stop, patience.clone());
-            let (baseline, _) = locked(&shared.standbys.baselines)
-                .remove(&(offer.name.clone(), node))
+            let (baseline, _) = baselines
+                .and_then(|all| locked(all).remove(&(offer.name.clone(), node)))
                 .unwrap_or_default();
             let link = threads::run(priority, || {
                 Ok(Link::open(Box::new(input), Box::new(output), baseline))
             })
             .await;
             Ok(Some((
-                link.map_err(|error| link_failure(shared, node, &error))?,
+                link.map_err(|error| link_failure(machine, node, &error))?,
                 node,
                 round,
             )))
@@ -246,7 +251,7 @@ impl<'a> Session<'a> {
             ))
         });
         let link = link.await.map_err(|error| self.own_failure(error))?;
-        self.add(link, self.shared.me(), None);
+        self.add(link, self.machine.me(), None);
         Ok(())
     }
 
@@ -307,7 +312,7 @@ impl<'a> Session<'a> {
             .map_or(now.as_nanos() as u64, u64::from_le_bytes)
             .max(1);
         (round.home, round.taken_at, round.data) =
-            (self.shared.me().to_string(), now.as_secs(), data);
+            (self.machine.me().to_string(), now.as_secs(), data);
         round.volumes = self.volumes.iter().map(|(name, _)| name.clone()).collect();
         (round.bytes, round.fingerprint) = (self.outcome.bytes, self.outcome.fingerprint);
         round
@@ -338,10 +343,12 @@ impl<'a> Session<'a> {
                 node,
                 closing
                     .await
-                    .map_err(|error| link_failure(self.shared, node, &error))
+                    .map_err(|error| link_failure(self.machine, node, &error))
                     .map(|(id, baseline)| {
-                        locked(&self.shared.standbys.baselines)
-                            .insert((self.name.clone(), node), (baseline, self.outcome.bytes));
+                        if let Some(all) = self.baselines {
+                            locked(all)
+                                .insert((self.name.clone(), node), (baseline, self.outcome.bytes));
+                        }
                         id
                     }),
             ));
@@ -383,16 +390,16 @@ fn for_keeper(mut round: Round, node: NodeId, before: Option<Round>, recorded: &
     round
 }
 
-fn link_failure(shared: &Shared, node: NodeId, error: &Error) -> CopyFailure {
+fn link_failure(machine: &Machine, node: NodeId, error: &Error) -> CopyFailure {
     match error {
         Error::Disconnected | Error::Stopped => {
-            CopyFailure::interruption(format!("the connection to {} broke", shared.name_of(node)))
+            CopyFailure::interruption(format!("the connection to {} broke", machine.name_of(node)))
         }
         Error::Io(error) => CopyFailure::lasting(format!(
             "{} can't hold the changes of a pause: {error}",
-            shared.own_name()
+            machine.own_name()
         )),
-        _ => CopyFailure::lasting(harmless(&format!("on {}, {error}", shared.name_of(node)))),
+        _ => CopyFailure::lasting(harmless(&format!("on {}, {error}", machine.name_of(node)))),
     }
 }
 

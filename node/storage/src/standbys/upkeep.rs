@@ -15,8 +15,8 @@ use shoal_scheduler::{
 };
 use shoal_standby::Cursor;
 
-use super::{Held, history, slot_of, threads::Priority, whole_round};
-use crate::{Shared, files::SPARE_BYTES, locked, snapshots::keeping};
+use super::{Held, Standbys, history, slot_of, threads::Priority, whole_round};
+use crate::{files::SPARE_BYTES, locked, machine::Machine, snapshots::keeping};
 
 const HISTORY_AGAIN_AFTER: Duration = Duration::from_secs(600);
 /// After a round, a scrub reads so many bytes for each second since its last step, but at most for so many seconds.
@@ -39,13 +39,13 @@ struct Scrub {
 }
 
 /// Tells the peer the newest round of each standby.
-pub(crate) async fn tell_rounds(shared: &Shared) {
-    for held in shared.all_standbys().await {
-        tell_round(shared, &held).await;
+pub(crate) async fn tell_rounds(standbys: &Standbys) {
+    for held in standbys.all_standbys().await {
+        tell_round(&standbys.machine, &held).await;
     }
 }
 
-pub(super) async fn tell_round(shared: &Shared, held: &Held) {
+pub(super) async fn tell_round(machine: &Machine, held: &Held) {
     let Some(round) = held
         .standby
         .newest_round()
@@ -59,14 +59,14 @@ pub(super) async fn tell_round(shared: &Shared, held: &Held) {
         ancestors: round.replaces.iter().map(named).collect(),
         taken_at: Duration::from_secs(round.taken_at),
     };
-    shared.tell(Finding::Kept(held.name.clone(), kept)).await;
+    machine.tell(Finding::Kept(held.name.clone(), kept)).await;
 }
 
-pub(super) async fn after_round(shared: Arc<Shared>, held: Arc<Held>) {
+pub(super) async fn after_round(standbys: Arc<Standbys>, held: Arc<Held>) {
     let Ok(_alone) = held.tending.try_lock() else {
         return;
     };
-    let _turn = shared.budget.background.lock().await;
+    let _turn = standbys.machine.budget.background.lock().await;
     // A round that was passed on is about to be used.
     if !held.standby.is_ready()
         || held.standby.round().is_none()
@@ -74,22 +74,22 @@ pub(super) async fn after_round(shared: Arc<Shared>, held: Arc<Held>) {
     {
         return;
     }
-    if let Err(failure) = scrub(&shared, &held).await {
+    if let Err(failure) = scrub(&standbys.machine, &held).await {
         return tracing::error!(standby = %held.name, error = %failure.reason, "the check of a standby has failed: the next round repairs it");
     }
     let rests = locked(&held.state)
         .history_failed_at
         .is_some_and(|at| at.elapsed() < HISTORY_AGAIN_AFTER);
-    if rests || !held.needs_snapshot(&shared) {
+    if rests || !held.needs_snapshot(&standbys.machine) {
         return;
     }
-    let was_damaged = shared.is_damaged(&held.name);
-    let made = history::archive(&shared, &held, None, None, history::Turn::Taken).await;
+    let was_damaged = standbys.machine.is_damaged(&held.name);
+    let made = history::archive(&standbys.machine, &held, None, None, history::Turn::Taken).await;
     let tidied = keeping::tidy(
-        &shared,
+        &standbys.snapshots,
         &held.name,
         &Vec::from_iter(made.clone()),
-        keeping::free_bytes(&shared) < 4 * SPARE_BYTES,
+        keeping::free_bytes(&standbys.machine) < 4 * SPARE_BYTES,
     )
     .await;
     if let Err(failure) = made.and(tidied)
@@ -99,11 +99,11 @@ pub(super) async fn after_round(shared: Arc<Shared>, held: Arc<Held>) {
         tracing::warn!(standby = %held.name, error = %failure.reason, "can't keep the history of a standby");
         // Damage that was just found is repaired after the next round.
         locked(&held.state).history_failed_at =
-            (shared.is_damaged(&held.name) == was_damaged).then(Instant::now);
+            (standbys.machine.is_damaged(&held.name) == was_damaged).then(Instant::now);
     }
 }
 
-async fn scrub(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
+async fn scrub(machine: &Machine, held: &Held) -> Result<(), CopyFailure> {
     let (file, now) = (
         held.standby.folder().join("scrub.json"),
         wall_time::now().as_secs(),
@@ -125,7 +125,7 @@ async fn scrub(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
     {
         return Ok(());
     }
-    let scrubbing = held.work(shared, ([index, files], Priority::Low), move |standby| {
+    let scrubbing = held.work(machine, ([index, files], Priority::Low), move |standby| {
         if last.next.is_none() {
             whole_round(standby)?;
         }
@@ -142,10 +142,10 @@ async fn scrub(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
 }
 
 /// Those that have a round, of all slots or of one service's.
-async fn of_service(shared: &Shared, service: Option<&str>) -> Vec<Arc<Held>> {
-    let mut all = shared.all_standbys().await;
+async fn of_service(standbys: &Standbys, service: Option<&str>) -> Vec<Arc<Held>> {
+    let mut all = standbys.all_standbys().await;
     all.retain(|held| {
-        keeping::is_of_service(shared, slot_of(&held.name), service)
+        keeping::is_of_service(&standbys.machine, slot_of(&held.name), service)
             && held.standby.round().is_some()
             && !held.standby.is_taken()
     });
@@ -153,8 +153,8 @@ async fn of_service(shared: &Shared, service: Option<&str>) -> Vec<Arc<Held>> {
 }
 
 /// Rounds and failovers get their turn between its steps.
-async fn verify(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
-    held.read(shared, |_| async { Ok(()) }).await?;
+async fn verify(machine: &Machine, held: &Held) -> Result<(), CopyFailure> {
+    held.read(machine, |_| async { Ok(()) }).await?;
     let mut next = Some(Cursor::default());
     while let Some(cursor) = next {
         let locks = [
@@ -165,7 +165,7 @@ async fn verify(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
             break;
         }
         (_, next) = held
-            .work(shared, (locks, Priority::Low), move |standby| {
+            .work(machine, (locks, Priority::Low), move |standby| {
                 standby.scrub(&cursor, SCRUB_RATE * SCRUB_STEP_MAX)
             })
             .await?;
@@ -175,12 +175,12 @@ async fn verify(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
 
 /// Reads standbys in full. Returns the name of each, and what is wrong with it.
 pub(crate) async fn verify_all(
-    shared: &Shared,
+    standbys: &Standbys,
     service: Option<&str>,
 ) -> Vec<(String, Option<String>)> {
     let mut results = Vec::new();
-    for held in of_service(shared, service).await {
-        let read = verify(shared, &held).await;
+    for held in of_service(standbys, service).await {
+        let read = verify(&standbys.machine, &held).await;
         results.push((
             held.name.clone(),
             read.err().map(|failure| {
@@ -195,8 +195,8 @@ pub(crate) async fn verify_all(
     results
 }
 
-pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> Vec<KeptCopy> {
-    let listed = of_service(shared, service)
+pub(crate) async fn list(standbys: &Standbys, service: Option<&str>) -> Vec<KeptCopy> {
+    let listed = of_service(standbys, service)
         .await
         .into_iter()
         .filter_map(|held| {
@@ -222,16 +222,16 @@ pub(crate) async fn list(shared: &Shared, service: Option<&str>) -> Vec<KeptCopy
 }
 
 /// The room that their rounds take.
-pub(crate) async fn bytes(shared: &Shared) -> u64 {
-    of_service(shared, None)
+pub(crate) async fn bytes(standbys: &Standbys) -> u64 {
+    of_service(standbys, None)
         .await
         .iter()
         .filter_map(|held| held.standby.round())
         .fold(0, |sum, round| sum.saturating_add(round.bytes))
 }
 
-pub(crate) async fn delete(shared: &Shared, held: &Held) -> Result<(), CopyFailure> {
-    held.work(shared, (held.seize().await, Priority::Low), |standby| {
+pub(crate) async fn delete(machine: &Machine, held: &Held) -> Result<(), CopyFailure> {
+    held.work(machine, (held.seize().await, Priority::Low), |standby| {
         Ok(standby.delete()?)
     })
     .await
@@ -239,8 +239,8 @@ pub(crate) async fn delete(shared: &Shared, held: &Held) -> Result<(), CopyFailu
 }
 
 /// Whether one of these volumes has a home, even if its app is down.
-fn has_volumes(shared: &Shared, names: &[String]) -> bool {
-    shared.data.borrow().volumes.iter().any(|one| {
+fn has_volumes(machine: &Machine, names: &[String]) -> bool {
+    machine.data.borrow().volumes.iter().any(|one| {
         names.contains(&shoal_scheduler::volume::name_on_engine(
             &one.name,
             &one.service,
@@ -251,21 +251,21 @@ fn has_volumes(shared: &Shared, names: &[String]) -> bool {
 }
 
 /// Frees the memory and the room of data that has got another home or other keepers.
-pub(crate) async fn remove_unused(shared: &Shared) {
+pub(crate) async fn remove_unused(standbys: &Standbys) {
+    let machine = &*standbys.machine;
     // This fails if the agent is stopping.
     let _ = tokio::task::spawn_blocking(shoal_standby::close_idle_indexes).await;
-    locked(&shared.standbys.baselines)
-        .retain(|(name, _), _| shared.home_of(name) == Some(shared.me()));
-    for held in shared.all_standbys().await {
+    locked(&standbys.baselines).retain(|(name, _), _| machine.home_of(name) == Some(machine.me()));
+    for held in standbys.all_standbys().await {
         let idle_for = locked(&held.state)
             .idle_since
             .get_or_insert_with(Instant::now)
             .elapsed();
-        let (home, is_idle) = (shared.home_of(&held.name), idle_for > UNUSED_MAX);
+        let (home, is_idle) = (machine.home_of(&held.name), idle_for > UNUSED_MAX);
         let is_unused = match held.standby.newest_round() {
-            Some(_) if held.standby.is_taken() => home == Some(shared.me()),
+            Some(_) if held.standby.is_taken() => home == Some(machine.me()),
             Some(round) => {
-                let is_recorded = shared
+                let is_recorded = machine
                     .data
                     .borrow()
                     .repositories
@@ -273,21 +273,21 @@ pub(crate) async fn remove_unused(shared: &Shared) {
                     .any(|id| super::answers(&round, id));
                 let is_needless = idle_for > NEEDLESS_MAX
                     && home.map_or_else(
-                        || !has_volumes(shared, &round.volumes),
-                        |home| home == shared.me(),
+                        || !has_volumes(machine, &round.volumes),
+                        |home| home == machine.me(),
                     );
                 (is_needless || (is_idle && home.is_some()))
                     && !is_recorded
-                    && history::archive(shared, &held, None, None, history::Turn::Urgent)
+                    && history::archive(machine, &held, None, None, history::Turn::Urgent)
                         .await
                         .is_ok()
             }
             None => is_idle && !held.standby.is_bad(),
         };
         locked(&held.state).idle_since.take_if(|_| is_idle);
-        if (is_unused || super::demoted::may_delete(shared, &held).await)
+        if (is_unused || super::demoted::may_delete(machine, &held).await)
             && held.index.try_lock().is_ok()
-            && let Err(failure) = delete(shared, &held).await
+            && let Err(failure) = delete(machine, &held).await
         {
             tracing::warn!(standby = %held.name, error = %failure.reason, "can't delete a standby that is no longer used");
         }

@@ -13,7 +13,8 @@ use shoal_scheduler::{
     volume::{CopyFailure, name_on_engine},
 };
 
-use crate::{Shared, locked};
+use super::Machine;
+use crate::locked;
 
 /// The file in the data directory that names the engine's folder with volumes.
 const NOTE: &str = "engine-volumes";
@@ -34,7 +35,7 @@ pub(crate) fn noted_folder(data_dir: &Path) -> Option<PathBuf> {
     noted.is_absolute().then_some(noted)
 }
 
-impl Shared {
+impl Machine {
     pub(crate) fn has_engine(&self) -> bool {
         self.engine.socket().is_some()
     }

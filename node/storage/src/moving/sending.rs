@@ -19,12 +19,15 @@ use shoal_scheduler::{
     volume::{CopyFailure, MovedVolume},
 };
 
-use super::{
-    Shared,
+use super::Moving;
+use crate::{
     checkpoint::Checkpoint,
     files, locked,
     rsync::{Compare, Run, RunFailure},
-    standbys::rounds::{self, Moved},
+    standbys::{
+        Standbys,
+        rounds::{self, Moved},
+    },
     wire::{self, Call, Offered, Request},
 };
 
@@ -52,7 +55,7 @@ struct Copied {
 }
 
 struct Sender<'a> {
-    shared: &'a Shared,
+    standbys: &'a Standbys,
     copy: &'a VolumeCopy,
     volumes: Vec<LocalVolume>,
     /// How many bytes of files rsync has sent, or has found on the other node.
@@ -60,18 +63,18 @@ struct Sender<'a> {
 }
 
 /// Carries out a copy. `tell_progress` gets the bytes that the other node has, and the size of the volumes.
-pub(super) async fn copy(
-    shared: &Shared,
+pub(crate) async fn copy(
+    moving: &Moving,
     copy: &VolumeCopy,
     tell_progress: &(impl Fn(u64, u64) + Sync),
 ) -> Result<(), CopyFailure> {
-    let sender = Sender::new(shared, copy).await?;
-    let earlier = locked(&shared.copied.0).take();
+    let sender = Sender::new(&moving.standbys, copy).await?;
+    let earlier = locked(&moving.copied.0).take();
     let has_used_rsync = copy.is_last
         && earlier
             .as_ref()
             .is_some_and(|earlier| earlier.to == copy.to);
-    if let Some(name) = rounds::standby_for(shared, copy).filter(|_| !has_used_rsync)
+    if let Some(name) = rounds::standby_for(&moving.machine, copy).filter(|_| !has_used_rsync)
         && sender.use_standby(&name, tell_progress).await?
     {
         return Ok(());
@@ -94,7 +97,7 @@ pub(super) async fn copy(
     };
     // Check again now: a writer that is not a task would make the last pass fail, after the tasks have stopped.
     sender.check_writers().await?;
-    *locked(&shared.copied.0) = Some(Copied {
+    *locked(&moving.copied.0) = Some(Copied {
         to: copy.to,
         volumes: copy.volumes.clone(),
         checkpoints,
@@ -103,8 +106,8 @@ pub(super) async fn copy(
 }
 
 /// Makes one pass for volumes that belong to no move. It needs no standby and no earlier pass, so it can follow any interruption.
-pub(super) async fn copy_once(
-    shared: &Shared,
+pub(crate) async fn copy_once(
+    moving: &Moving,
     to: NodeId,
     volumes: Vec<MovedVolume>,
     is_last: bool,
@@ -118,9 +121,9 @@ pub(super) async fn copy_once(
         rate_max: 0,
         is_last,
     };
-    let sender = Sender::new(shared, &copy).await?;
+    let sender = Sender::new(&moving.standbys, &copy).await?;
     // This pass changes the partial copies, so a move must compare them in full.
-    locked(&shared.copied.0).take_if(|earlier| earlier.to == to);
+    locked(&moving.copied.0).take_if(|earlier| earlier.to == to);
     sender.offer().await?;
     match is_last {
         true => sender.finish(&[]).await,
@@ -129,15 +132,17 @@ pub(super) async fn copy_once(
 }
 
 impl<'a> Sender<'a> {
-    async fn new(shared: &'a Shared, copy: &'a VolumeCopy) -> Result<Self, CopyFailure> {
+    async fn new(standbys: &'a Standbys, copy: &'a VolumeCopy) -> Result<Self, CopyFailure> {
         let mut sender = Self {
-            shared,
+            standbys,
             copy,
             volumes: Vec::new(),
             done: AtomicU64::new(0),
         };
         for volume in &copy.volumes {
-            sender.volumes.push(shared.existing(&volume.name).await?);
+            sender
+                .volumes
+                .push(standbys.machine.existing(&volume.name).await?);
         }
         sender.check_writers().await.map(|()| sender)
     }
@@ -145,13 +150,14 @@ impl<'a> Sender<'a> {
     /// Checks that only tasks write to the volumes, and nobody during the last pass.
     async fn check_writers(&self) -> Result<(), CopyFailure> {
         for volume in &self.volumes {
-            let writers = self.shared.engine.users_of(&volume.name).await;
+            let writers = self.standbys.machine.engine.users_of(&volume.name).await;
             let mut writers = writers
-                .map_err(|refusal| self.shared.engine_failure(refusal))?
+                .map_err(|refusal| self.standbys.machine.engine_failure(refusal))?
                 .into_iter()
                 .filter(|user| user.may_write);
             if let Some(writer) = writers.find(|writer| self.copy.is_last || !writer.is_task) {
-                let (container, me, volume) = (writer.name, self.shared.own_name(), &volume.name);
+                let (container, me, volume) =
+                    (writer.name, self.standbys.machine.own_name(), &volume.name);
                 return Err(CopyFailure::lasting(format!(
                     "container {container} on {me} may write to volume {volume}: stop it first"
                 )));
@@ -166,7 +172,7 @@ impl<'a> Sender<'a> {
         name: &str,
         tell_progress: &(impl Fn(u64, u64) + Sync),
     ) -> Result<bool, CopyFailure> {
-        let copy = match rounds::for_move(self.shared, name, self.copy, tell_progress).await? {
+        let copy = match rounds::for_move(self.standbys, name, self.copy, tell_progress).await? {
             Moved::NoRoom => return Ok(false),
             Moved::Mostly => None,
             Moved::Wholly(id) => Some(format!("{name}/{id}")),
@@ -177,7 +183,7 @@ impl<'a> Sender<'a> {
             volumes: self.offered(),
             services: self.copy.services.clone(),
         };
-        wire::ask(self.shared, self.copy.to, &request)
+        wire::ask(&self.standbys.machine, self.copy.to, &request)
             .await
             .map(|()| true)
     }
@@ -199,7 +205,7 @@ impl<'a> Sender<'a> {
         for (offered, here) in volumes.iter_mut().zip(&self.volumes) {
             let usage = files::usage(&here.contents(), Duration::MAX).await;
             offered.bytes = usage
-                .map_err(|error| self.shared.file_failure(&here.name, &error))?
+                .map_err(|error| self.standbys.machine.file_failure(&here.name, &error))?
                 .bytes;
         }
         let bytes = volumes
@@ -208,7 +214,7 @@ impl<'a> Sender<'a> {
             .fold(0, u64::saturating_add);
         let services = self.copy.services.clone();
         let had = wire::ask(
-            self.shared,
+            &self.standbys.machine,
             self.copy.to,
             &Request::Offer { volumes, services },
         )
@@ -268,7 +274,12 @@ impl<'a> Sender<'a> {
         self.pass(earlier).await?;
         self.check_writers().await?;
         let volumes = self.offered();
-        wire::ask(self.shared, self.copy.to, &Request::Place { volumes }).await
+        wire::ask(
+            &self.standbys.machine,
+            self.copy.to,
+            &Request::Place { volumes },
+        )
+        .await
     }
 
     /// Sends what has changed since the checkpoints. A volume without one is compared in full.
@@ -281,7 +292,7 @@ impl<'a> Sender<'a> {
                 files::blocking(move || Checkpoint::take(&folder, earlier.as_deref(), has_writers))
                     .await;
             let (checkpoint, changes) =
-                taken.map_err(|error| self.shared.file_failure(&volume.name, &error))?;
+                taken.map_err(|error| self.standbys.machine.file_failure(&volume.name, &error))?;
             for compare in Compare::of(changes.as_ref()) {
                 self.run(volume, compare).await?;
             }
@@ -294,7 +305,7 @@ impl<'a> Sender<'a> {
         let request = Request::Write {
             volume: volume.name.clone(),
         };
-        let call = Call::open(self.shared, self.copy.to, &request).await?;
+        let call = Call::open(&self.standbys.machine, self.copy.to, &request).await?;
         let run = Run {
             folder: &volume.contents(),
             compare,
@@ -302,6 +313,6 @@ impl<'a> Sender<'a> {
             has_writers: !self.copy.is_last,
             sent: &self.done,
         };
-        run.send(call, &self.shared.own_name()).await
+        run.send(call, &self.standbys.machine.own_name()).await
     }
 }

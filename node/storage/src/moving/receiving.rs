@@ -15,8 +15,8 @@ use shoal_net::{RecvStream, SendStream};
 use shoal_runtime::docker::{CopyMark, LocalVolume};
 use shoal_scheduler::{task::ServiceId, volume::CopyFailure};
 
-use super::{
-    Shared,
+use super::Moving;
+use crate::{
     files::{self, SPARE_BYTES},
     locked,
     rsync::{self, Server},
@@ -29,9 +29,9 @@ use super::{
 pub(crate) struct Flushes(Mutex<HashMap<String, (Duration, Instant)>>);
 
 /// Serves the requests of one other node.
-pub(super) struct Receiver<'a> {
-    pub(super) shared: &'a Shared,
-    pub(super) from: NodeId,
+pub(crate) struct Receiver<'a> {
+    pub(crate) moving: &'a Moving,
+    pub(crate) from: NodeId,
 }
 
 impl Receiver<'_> {
@@ -42,16 +42,16 @@ impl Receiver<'_> {
 
     async fn usage(&self, volume: &LocalVolume) -> Result<files::Usage, CopyFailure> {
         let usage = files::usage(&volume.data, Duration::MAX).await;
-        usage.map_err(|error| self.shared.file_failure(&volume.name, &error))
+        usage.map_err(|error| self.moving.machine.file_failure(&volume.name, &error))
     }
 
     /// Checks that this node can take the volumes, and fetches the images. Returns the bytes that it has already.
-    pub(super) async fn get_ready(
+    pub(crate) async fn get_ready(
         &self,
         volumes: &[Offered],
         services: &[ServiceId],
     ) -> Result<u64, CopyFailure> {
-        let shared = self.shared;
+        let moving = self.moving;
         let mut replaced = Vec::new();
         for offered in volumes {
             replaced.push(self.check_replaceable(offered).await?);
@@ -62,15 +62,16 @@ impl Receiver<'_> {
         let (mut had, mut needed) = (0, SPARE_BYTES);
         for (offered, replaced) in volumes.iter().zip(replaced) {
             let name = &offered.volume.name;
-            let failure = |error| shared.file_failure(name, &error);
+            let failure = |error| moving.machine.file_failure(name, &error);
             let labels =
                 HashMap::from([(PARTIAL_LABEL.to_owned(), offered.volume.service.clone())]);
-            let partial = shared
+            let partial = moving
+                .machine
                 .engine
                 .create_volume(&self.partial_name(name), labels)
                 .await;
-            let partial = partial.map_err(|refusal| shared.engine_failure(refusal))?;
-            locked(&shared.flushed.0).remove(&partial.name);
+            let partial = partial.map_err(|refusal| moving.machine.engine_failure(refusal))?;
+            locked(&moving.flushed.0).remove(&partial.name);
             // A crash may have come in the middle of `swap`.
             fs::create_dir_all(&partial.data).map_err(failure)?;
             let is_new = files::is_empty(&partial.data).map_err(failure)?;
@@ -103,8 +104,9 @@ impl Receiver<'_> {
     }
 
     async fn fetch_image(&self, service: ServiceId) -> Result<(), CopyFailure> {
-        let shared = self.shared;
-        let spec = shared
+        let moving = self.moving;
+        let spec = moving
+            .machine
             .view
             .borrow()
             .services
@@ -113,19 +115,24 @@ impl Receiver<'_> {
         let unknown = || {
             CopyFailure::interruption(format!(
                 "{} does not know the service yet",
-                shared.own_name()
+                moving.machine.own_name()
             ))
         };
         let spec = spec.ok_or_else(unknown)?;
-        let fetched = shared
+        let fetched = moving
+            .machine
             .engine
             .fetch_image(service, &spec.container().image)
             .await;
-        fetched.map_err(|refusal| shared.engine_failure(refusal))
+        fetched.map_err(|refusal| moving.machine.engine_failure(refusal))
     }
 
     fn no_room(&self, free: u64, needed: u64, outdated: Option<&LocalVolume>) -> CopyFailure {
-        let (me, needed, free) = (self.shared.own_name(), needed.div_ceil(1 << 20), free >> 20);
+        let (me, needed, free) = (
+            self.moving.machine.own_name(),
+            needed.div_ceil(1 << 20),
+            free >> 20,
+        );
         let advice = outdated.map(|volume| {
             format!(
                 ". To delete its outdated copy: shoal volume rm {}, on {me}",
@@ -144,13 +151,24 @@ impl Receiver<'_> {
         &self,
         offered: &Offered,
     ) -> Result<Option<LocalVolume>, CopyFailure> {
-        let (shared, name, me) = (self.shared, &offered.volume.name, self.shared.own_name());
-        let engine_failure = |refusal| shared.engine_failure(refusal);
-        let Some(existing) = shared.engine.volume(name).await.map_err(engine_failure)? else {
+        let (moving, name, me) = (
+            self.moving,
+            &offered.volume.name,
+            self.moving.machine.own_name(),
+        );
+        let engine_failure = |refusal| moving.machine.engine_failure(refusal);
+        let Some(existing) = moving
+            .machine
+            .engine
+            .volume(name)
+            .await
+            .map_err(engine_failure)?
+        else {
             return Ok(None);
         };
         // Even a container that only reads would keep the replaced folder.
-        if let Some(user) = shared
+        if let Some(user) = moving
+            .machine
             .engine
             .users_of(name)
             .await
@@ -162,7 +180,9 @@ impl Receiver<'_> {
                 "{me} has a volume {name} already, and container {container} uses it"
             )));
         }
-        if files::is_empty(&existing.data).map_err(|error| shared.file_failure(name, &error))? {
+        if files::is_empty(&existing.data)
+            .map_err(|error| moving.machine.file_failure(name, &error))?
+        {
             return Ok(None);
         }
         if has_only_outdated_files(&existing).await {
@@ -173,7 +193,7 @@ impl Receiver<'_> {
             existing.data.clone(),
         );
         let holding = files::blocking(move || CopyMark::holding(&data, &data)).await;
-        let holding = holding.map_err(|error| shared.file_failure(name, &error))?;
+        let holding = holding.map_err(|error| moving.machine.file_failure(name, &error))?;
         let is_same_data = mark.first_used_at == offered.volume.first_used_at;
         match holding.yields_to_move(is_same_data)
             && (is_same_data || mark.service == offered.volume.service)
@@ -189,7 +209,7 @@ impl Receiver<'_> {
     }
 
     async fn remove(&self, volume: &str) {
-        if let Err(refusal) = self.shared.engine.remove_volume(volume).await {
+        if let Err(refusal) = self.moving.machine.engine.remove_volume(volume).await {
             tracing::info!(%volume, error = %refusal.message, "can't remove a volume that a move no longer needs");
         }
     }
@@ -197,25 +217,29 @@ impl Receiver<'_> {
     /// Flushes what has changed in a partial copy since the last call.
     async fn flush(&self, partial: &LocalVolume) -> Result<(), CopyFailure> {
         let (folder, now) = (partial.data.clone(), (wall_time::now(), Instant::now()));
-        let last = locked(&self.shared.flushed.0).remove(&partial.name);
+        let last = locked(&self.moving.flushed.0).remove(&partial.name);
         // The clock may have been set back since.
         let since = last.map_or(Duration::ZERO, |(wall, at)| {
             wall.min(now.0.saturating_sub(at.elapsed()))
         });
         let flushed = files::blocking(move || flush::changes(&folder, since)).await;
-        flushed.map_err(|error| self.shared.file_failure(&partial.name, &error))?;
-        locked(&self.shared.flushed.0).insert(partial.name.clone(), now);
+        flushed.map_err(|error| self.moving.machine.file_failure(&partial.name, &error))?;
+        locked(&self.moving.flushed.0).insert(partial.name.clone(), now);
         Ok(())
     }
 
     /// Lets the other node write to the partial copy of a volume.
-    pub(super) async fn write(&self, volume: &str, send: &mut SendStream, recv: &mut RecvStream) {
+    pub(crate) async fn write(&self, volume: &str, send: &mut SendStream, recv: &mut RecvStream) {
         let started = async {
-            let partial = self.shared.existing(&self.partial_name(volume)).await?;
+            let partial = self
+                .moving
+                .machine
+                .existing(&self.partial_name(volume))
+                .await?;
             // So little is left to flush while the app is stopped.
             let ((), usage) = tokio::try_join!(self.flush(&partial), self.usage(&partial))?;
             Ok((
-                Server::start(&partial.data, &self.shared.own_name())?,
+                Server::start(&partial.data, &self.moving.machine.own_name())?,
                 usage,
             ))
         };
@@ -229,20 +253,21 @@ impl Receiver<'_> {
     }
 
     /// Gives the copies their real names. When this returns, they are on the disk.
-    pub(super) async fn place(&self, volumes: &[Offered]) -> Result<(), CopyFailure> {
-        let shared = self.shared;
+    pub(crate) async fn place(&self, volumes: &[Offered]) -> Result<(), CopyFailure> {
+        let moving = self.moving;
         for offered in volumes {
             let name = &offered.volume.name;
-            let failure = |error| shared.file_failure(name, &error);
-            let partial = shared.existing(&self.partial_name(name)).await?;
+            let failure = |error| moving.machine.file_failure(name, &error);
+            let partial = moving.machine.existing(&self.partial_name(name)).await?;
             self.flush(&partial).await?;
-            locked(&shared.flushed.0).remove(&partial.name);
+            locked(&moving.flushed.0).remove(&partial.name);
             let is_outdated = self.check_replaceable(offered).await?.is_some();
-            let real = shared
+            let real = moving
+                .machine
                 .engine
                 .create_volume(name, offered.labels.clone())
                 .await;
-            let real = real.map_err(|refusal| shared.engine_failure(refusal))?;
+            let real = real.map_err(|refusal| moving.machine.engine_failure(refusal))?;
             let mark = self.mark(offered);
             let placed = files::blocking(move || {
                 real.prepare_arrival(&partial.data)?;
@@ -251,7 +276,7 @@ impl Receiver<'_> {
                 flush::surroundings(&real.data)
             });
             placed.await.map_err(failure)?;
-            crate::folders::departures::note_arrival(shared, name, true).await;
+            crate::folders::departures::note_arrival(&moving.machine, name, true).await;
         }
         Ok(())
     }
@@ -266,7 +291,7 @@ impl Receiver<'_> {
     }
 
     /// Checks that this node can take the volumes, and fetches the images. With the name of a round, that becomes their data.
-    pub(super) async fn promote(
+    pub(crate) async fn promote(
         &self,
         copy: Option<&str>,
         volumes: &[Offered],
@@ -278,7 +303,8 @@ impl Receiver<'_> {
         let Some(copy) = copy else {
             return self.get_ready(&[], services).await.map(drop);
         };
-        let mut promotion = crate::standbys::promoting::Promotion::begin(self.shared, copy).await?;
+        let mut promotion =
+            crate::standbys::promoting::Promotion::begin(&self.moving.standbys, copy).await?;
         if promotion.round.home != self.from.to_string() {
             return Err(CopyFailure::interruption(
                 "the standby has got a round of another machine".to_owned(),
@@ -297,7 +323,7 @@ impl Receiver<'_> {
     }
 
     /// Removes the partial copies after they were placed. They now have what the real volumes had before.
-    pub(super) async fn clean_up(&self, volumes: &[Offered]) {
+    pub(crate) async fn clean_up(&self, volumes: &[Offered]) {
         for offered in volumes {
             self.remove(&self.partial_name(&offered.volume.name)).await;
         }
@@ -306,7 +332,7 @@ impl Receiver<'_> {
 
 /// Atomically moves the data of a copy into the real volume. If `is_outdated`, the two folders are exchanged.
 /// Otherwise, the rename fails unless the real volume is empty.
-pub(super) fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()> {
+pub(crate) fn swap(copy: &Path, real: &Path, is_outdated: bool) -> io::Result<()> {
     match is_outdated {
         true => Ok(renameat2(
             AT_FDCWD,

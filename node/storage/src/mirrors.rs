@@ -1,59 +1,60 @@
-//! What the loops of one image share.
+//! The state of the images of mirrored volumes. `mirrored/` has the loops that work on them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::DirBuilder,
     os::unix::fs::DirBuilderExt,
     path::PathBuf,
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
 use shoal_mirror::{Place, Status};
 use shoal_scheduler::{
     mirror::{Duty, ImageStatus, Term},
+    spec::ServiceSpec,
     volume::CopyFailure,
 };
 use tokio::sync::watch;
 
-use crate::{Shared, locked};
+use crate::{locked, machine::Machine};
 
 /// If mounts fail for this long, another replica takes over.
 const MOUNT_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Mirror {
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The folder with the replica, and the one with sockets and mounts.
-    pub(super) folders: [PathBuf; 2],
-    pub(super) place: Place,
+    pub(crate) folders: [PathBuf; 2],
+    pub(crate) place: Place,
     /// `None`: the peer has not decided yet.
-    pub(super) duty: watch::Sender<Option<Duty>>,
+    pub(crate) duty: watch::Sender<Option<Duty>>,
     /// The helper's last answer.
-    pub(super) helper: watch::Sender<Status>,
-    pub(super) work: Mutex<Work>,
+    pub(crate) helper: watch::Sender<Status>,
+    pub(crate) work: Mutex<Work>,
 }
 
 #[derive(Default)]
-pub(super) struct Work {
-    pub(super) attached: BTreeSet<String>,
+pub(crate) struct Work {
+    pub(crate) attached: BTreeSet<String>,
     /// The list of volumes that the helper should record in this term.
-    pub(super) listing: Option<(Term, BTreeMap<String, u64>)>,
+    pub(crate) listing: Option<(Term, BTreeMap<String, u64>)>,
     /// The size that the image needs for the volumes that it is about to get, in bytes. 0: they are not measured yet.
-    pub(super) size: u64,
-    pub(super) trouble: Option<CopyFailure>,
+    pub(crate) size: u64,
+    pub(crate) trouble: Option<CopyFailure>,
     /// Since when mounts have failed, and when and why that was last found to take too long.
     failing_since: Option<Instant>,
     gave_up: Option<(Instant, String)>,
     /// When a primary last called.
-    pub(super) called_at: Option<Instant>,
+    pub(crate) called_at: Option<Instant>,
 }
 
 impl Mirror {
     /// Finds out what an earlier run of the agent has left. `None`: this machine runs no containers.
-    pub(super) fn find(shared: &Shared, name: &str) -> Option<Self> {
+    pub(crate) fn find(machine: &Machine, name: &str) -> Option<Self> {
         let (disk, run) = (
-            shared.mirrored_folder().join(name),
-            shared.engine.mounts()?.of_mirror(name),
+            machine.mirrored_folder().join(name),
+            machine.engine.mounts()?.of_mirror(name),
         );
         // If this fails, so does the start of the helper.
         let _ = DirBuilder::new().recursive(true).mode(0o700).create(&run);
@@ -67,7 +68,7 @@ impl Mirror {
             .filter(|_| status.is_mounted);
         let attached = volumes
             .filter(|name| {
-                shared
+                machine
                     .expected_volume(name)
                     .is_some_and(|volume| volume.has_mirror_mounted())
             })
@@ -105,7 +106,7 @@ impl Mirror {
             .map_or(Ok(is_listed), Err)
     }
 
-    pub(super) fn status(&self) -> ImageStatus {
+    pub(crate) fn status(&self) -> ImageStatus {
         let (
             Status {
                 mut image,
@@ -143,5 +144,62 @@ impl Mirror {
             (image.is_broken, image.trouble) = (true, Some(words.clone()));
         }
         image
+    }
+}
+
+/// The images of mirrored volumes on this machine.
+pub(crate) struct Mirrors {
+    pub(crate) machine: Arc<Machine>,
+    by_name: Mutex<BTreeMap<String, Arc<Mirror>>>,
+}
+
+impl Mirrors {
+    pub(crate) fn new(machine: &Arc<Machine>) -> Self {
+        Self {
+            machine: machine.clone(),
+            by_name: Default::default(),
+        }
+    }
+
+    /// `start` gets a mirror that was not open yet.
+    pub(crate) fn open(&self, name: &str, start: impl FnOnce(&Arc<Mirror>)) -> Option<Arc<Mirror>> {
+        let mut all = locked(&self.by_name);
+        if !all.contains_key(name) && ServiceSpec::may_name_mirror(name) {
+            let mirror = Arc::new(Mirror::find(&self.machine, name)?);
+            start(&mirror);
+            all.insert(name.to_owned(), mirror);
+        }
+        all.get(name).cloned()
+    }
+
+    /// Notes that a restore is about to unmount a volume. The caller must have reserved it.
+    pub(crate) fn note_detached(&self, volume: &str) {
+        for mirror in locked(&self.by_name).values() {
+            locked(&mirror.work).attached.remove(volume);
+        }
+    }
+
+    pub(crate) fn mirror(&self, name: &str) -> Option<Arc<Mirror>> {
+        locked(&self.by_name).get(name).cloned()
+    }
+
+    pub(crate) fn places_of_mirrors(&self) -> Vec<shoal_mirror::Place> {
+        locked(&self.by_name)
+            .values()
+            .map(|mirror| mirror.place.clone())
+            .collect()
+    }
+
+    /// Whether the replica of an image on this machine has a volume.
+    pub(crate) fn has_replica_of(&self, volume: &str) -> bool {
+        locked(&self.by_name).values().any(|mirror| {
+            mirror
+                .helper
+                .borrow()
+                .image
+                .header
+                .volumes
+                .contains_key(volume)
+        })
     }
 }

@@ -9,7 +9,8 @@ use shoal_scheduler::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Shared, Storage, locked};
+use super::Machine;
+use crate::{Storage, locked};
 
 /// A question, with the channel for its answer.
 pub enum Inquiry {
@@ -25,7 +26,7 @@ pub enum Inquiry {
 #[derive(Default)]
 pub(crate) struct Inquiries(Mutex<Option<mpsc::Sender<Inquiry>>>);
 
-impl Shared {
+impl Machine {
     /// `None`: the agent gives no answer.
     pub(crate) async fn inquire<T>(
         &self,
@@ -41,12 +42,16 @@ impl Storage {
     /// The questions for the agent. Only the last caller gets them.
     pub fn inquiries(&self) -> mpsc::Receiver<Inquiry> {
         let (queue, inquiries) = mpsc::channel(16);
-        *locked(&self.0.inquiries.0) = Some(queue);
+        *locked(&self.0.machine.inquiries.0) = Some(queue);
         inquiries
     }
 
     /// What the apps use, and where they could run. It is empty while the agent starts or stops.
     pub async fn capacity(&self) -> Cluster {
-        self.0.inquire(Inquiry::Capacity).await.unwrap_or_default()
+        self.0
+            .machine
+            .inquire(Inquiry::Capacity)
+            .await
+            .unwrap_or_default()
     }
 }

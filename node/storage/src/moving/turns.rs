@@ -13,14 +13,14 @@ use tokio_util::sync::CancellationToken;
 use crate::locked;
 
 #[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<(NodeId, String), Turn>>);
+pub(crate) struct Turns(Mutex<BTreeMap<(NodeId, String), Turn>>);
 
 /// The token that ends the latest request, and the lock that the running one holds.
 type Turn = (CancellationToken, Arc<tokio::sync::Mutex<()>>);
 
 impl Turns {
     /// Does the work when the earlier requests of this node about these volumes have ended. Gives it up when a later one arrives.
-    pub(super) async fn replace_earlier(
+    pub(crate) async fn replace_earlier(
         &self,
         from: NodeId,
         volumes: BTreeSet<&str>,
