@@ -100,10 +100,10 @@ fn drop_void_order_behind(cut_for: Duration, hide: impl Fn(&mut World, usize)) {
     }
     world.found();
     world.run_for(SECOND * 30);
-    demote(&mut world, 1, 0).unwrap();
+    demote(&mut world, 1, 0).expect("a manager is left");
     world.run_for(SECOND * 30);
     world.links.partition(&[2], &[0, 1]);
-    demote(&mut world, 1, 2).unwrap();
+    demote(&mut world, 1, 2).expect("a manager is left");
     let spec = json!({"Name": "late", "TaskTemplate": {"ContainerSpec": {"Image": "scratch", "Command": ["serve"]}}});
     let spec_json = spec.to_string();
     world.order_with(2, Order::CreateService { spec_json }, WriteConcern::Local);
