@@ -193,6 +193,7 @@ impl Watcher {
         match self.container(found).await {
             Ok(container) => {
                 self.shared.volumes.started(self.task());
+                let _watching = self.watch_shares();
                 self.follow(container, probing).await
             }
             Err(no) => {

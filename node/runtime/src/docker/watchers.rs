@@ -32,8 +32,16 @@ pub(super) struct Watched {
 /// What is wrong with a task that goes on.
 pub(super) struct Trouble {
     pub(super) words: String,
-    /// The container whose removal ends the trouble.
-    pub(super) cause: Option<String>,
+    pub(super) until: Until,
+}
+
+/// What ends a trouble, apart from the end of its task.
+#[derive(PartialEq, Eq)]
+pub(super) enum Until {
+    Never,
+    /// The removal of this container.
+    Removed(String),
+    SharesAnswer,
 }
 
 /// A task that has a watcher.

@@ -162,6 +162,22 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
         {{ shoal snapshot ls home_db; find .; false; }}"
     ));
     assert_eq!(app.sh("ls data/thumbs"), "2");
+
+    let servers = Vec::from_iter(nas.servers.try_iter());
+    let signal = |name: &str| {
+        let mut kill = Command::new("kill");
+        kill.args(["-s", name]);
+        kill.args(servers.iter().map(|one| one.id().to_string()));
+        kill.status().unwrap();
+    };
+    let alarms = "shoal status 2>&1 | grep -c '/srv/nas does not answer on m1' || true";
+    signal("STOP");
+    app.soon(alarms, "1");
+    signal("CONT");
+    app.soon(alarms, "0");
+    for mut server in servers {
+        let _ = server.kill().and_then(|()| server.wait());
+    }
 }
 
 #[test]
