@@ -142,7 +142,11 @@ pub(crate) async fn serve(
     {
         Ok(()) => {
             let round = held.standby.newest_round().map(|round| round.number);
-            if round != before && !is_passed_on {
+            // The cluster knows such a round as that of the other keeper. A second record would look like newer data.
+            if is_passed_on {
+                return;
+            }
+            if round != before {
                 held.note_round_of_home();
             }
             upkeep::tell_round(&standbys.machine, &held).await;
@@ -184,6 +188,7 @@ impl Serving {
         {
             return Ok(None);
         }
+        let is_known = (round.as_ref()).is_some_and(|round| round.number == offer.continues);
         // The new data may not descend from this round, which may exist nowhere else.
         if let Some(round) = round.filter(|round| {
             round.data != offer.data
@@ -217,7 +222,7 @@ impl Serving {
                 .await?;
             index
         };
-        if self.is_passed_on {
+        if self.is_passed_on && !is_known {
             (held.note_unknown_descent())
                 .map_err(|error| standbys.machine.file_failure(&held.name, &error))?;
         }

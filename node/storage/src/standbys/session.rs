@@ -385,6 +385,8 @@ fn for_keeper(mut round: Round, node: NodeId, before: Option<Round>, recorded: &
                 (age <= REPLACED_MAX || recorded.contains(&id)).then_some(id)
             })
         })
+        // A keeper may get a round that it has already.
+        .filter(|earlier| *earlier != id)
         .collect();
     round.id = id;
     round
@@ -421,5 +423,15 @@ mod tests {
         });
         assert!(last.replaces.contains(&recorded[0]));
         assert_eq!(last.replaces.len(), REPLACED_MAX + 2);
+    }
+
+    #[test]
+    fn a_round_that_is_passed_on_to_one_of_its_keepers_does_not_descend_from_itself() {
+        let mut round = Round::default();
+        round.number = 7;
+        let [one, other] = [1, 2].map(|number| shoal_samples::node(number).id);
+        let [sent, kept] = [one, other].map(|node| for_keeper(round.clone(), node, None, &[]));
+        let passed_on = for_keeper(sent.clone(), other, Some(kept.clone()), &[]);
+        assert_eq!((passed_on.id, passed_on.replaces), (kept.id, vec![sent.id]));
     }
 }
