@@ -3,6 +3,7 @@
 //! Random runs reach the common ones, and `.ci/search` demands their marks.
 
 mod data;
+mod first_data;
 mod members;
 mod tasks;
 

@@ -1,7 +1,8 @@
 //! Makes sure that the first data of a slot is created on one node only.
 //!
 //! No home binds the slot yet, and for a moment two nodes may each believe that it is theirs. So a node reports its task before it
-//! starts it, and waits while another node reports one. When their plans agree, one of them gives up.
+//! starts it. It waits until a manager confirms the slot, and while another node reports a task. When their plans agree, one of
+//! them gives up.
 
 use std::time::Duration;
 
@@ -39,12 +40,22 @@ impl Running {
         }
         let slot = known.tasks.own.get(&id).map(LocalTask::slot_key);
         let catalog = &known.desired.catalog;
-        let home = slot.and_then(|slot| catalog.member(&catalog.home(&slot)?.node.parse().ok()?));
-        let Some(slot) =
-            slot.filter(|slot| home_of(slot.1, spec, known.me(), 0).is_some() && home.is_none())
-        else {
+        let Some(slot) = slot.filter(|slot| home_of(slot.1, spec, known.me(), 0).is_some()) else {
             return Ok(());
         };
+        let preparing = || Err(Missing::anywhere("preparing".to_owned()));
+        let home = catalog.home(&slot).and_then(|home| home.node.parse().ok());
+        let home = home.filter(|node| catalog.member(node).is_some());
+        if home == Some(known.me()) {
+            return Ok(());
+        }
+        if !is_planned_here(known, &slot, home) {
+            mark!("first-task-outdated", home.is_some());
+            return preparing();
+        }
+        if home.is_some() {
+            return Ok(());
+        }
         let is_near = |node: &NodeId| {
             *node != known.me() && !(spec.is_per_zone() && known.desired.is_distant(node))
         };
@@ -55,22 +66,27 @@ impl Running {
         let awaits_plan = known.placing.in_flight.is_some() || known.placing.plan_at.is_some();
         let is_unsure =
             waited < known.config.timing.wait_for_news() || (awaits_plan && waited < PLAN_WAIT_MAX);
+        // A manager that lies or is stuck may delay a start, but not prevent it.
+        let is_patient = waited < known.config.timing.hold_down;
+        // All plans give the slot to its first home.
+        let may_differ = spec.first_home() != Some(known.me());
         for node in known.nodes.living_members().filter(is_near) {
-            if is_unsure && spec.first_home() != Some(known.me()) {
-                return Err(Missing::anywhere("preparing".to_owned()));
+            if is_unsure && may_differ {
+                return preparing();
             }
-            if is_starting(known, &node, &slot)
-                || known
-                    .live_slots_of(&node)
-                    .iter()
-                    .any(|live| sharers.contains(live))
-            {
+            // The home of a task that runs already may be on its way.
+            let is_rival = |live: &SlotKey| sharers.contains(live) || (is_patient && *live == slot);
+            if is_starting(known, &node, &slot) || known.live_slots_of(&node).iter().any(is_rival) {
                 mark!("first-data-contested", catalog.home(&slot).is_none());
                 mark!("lost-data-contested", catalog.home(&slot).is_some());
                 return Err(Missing::anywhere(
                     "preparing; waits until the nodes agree where its volumes belong".to_owned(),
                 ));
             }
+        }
+        if is_patient && may_differ && known.awaits_confirmation(&slot) {
+            mark!("first-data-unconfirmed");
+            return preparing();
         }
         Ok(())
     }
@@ -80,18 +96,13 @@ impl Running {
     pub(super) fn stop_misplaced_first_tasks(&mut self, known: &mut Knowledge, out: &mut Outbox) {
         let is_misplaced = |task: &&LocalTask| {
             let (id, slot) = (task.report.id, task.slot_key());
-            let is_elsewhere = || {
-                known
-                    .placing
-                    .slots
-                    .get(&slot)
-                    .copied()
-                    .flatten()
-                    .is_some_and(|owner| owner != known.me())
+            // If no node can run the slot, a task that the runtime has got may as well go on.
+            let is_elsewhere = |owner: &Option<NodeId>| {
+                owner.map_or(task.starts_at.is_some(), |owner| owner != known.me())
             };
             task.report.state < TaskState::Running
                 && !self.housed.contains(&id)
-                && is_elsewhere()
+                && known.placing.slots.get(&slot).is_some_and(is_elsewhere)
                 && known
                     .desired
                     .catalog
@@ -102,18 +113,22 @@ impl Running {
                     .get(&id)
                     .is_some_and(|spec| home_of(slot.1, spec, known.me(), 0).is_some())
         };
-        for id in Vec::from_iter(
-            known
-                .tasks
-                .own
-                .live()
-                .filter(is_misplaced)
-                .map(|task| task.report.id),
-        ) {
-            mark!("first-task-misplaced");
+        let misplaced = known.tasks.own.live().filter(is_misplaced);
+        for (id, slot) in Vec::from_iter(misplaced.map(|task| (task.report.id, task.slot_key()))) {
+            let has_place = known.placing.slots.get(&slot) != Some(&None);
+            mark!("first-task-misplaced", has_place);
+            mark!("first-task-has-no-place", !has_place);
             self.stop_task(known, out, id, "its data belongs on another node");
         }
     }
+}
+
+/// Whether the plan gives a slot to this node, and was made with its present home, if that is a member.
+fn is_planned_here(known: &Knowledge, slot: &SlotKey, home: Option<NodeId>) -> bool {
+    let placing = &known.placing;
+    let planned = placing.input.homes.get(slot).map(|home| home.node);
+    placing.slots.get(slot) == Some(&Some(known.me()))
+        && (home.is_none() || (planned == home && placing.in_flight.is_none()))
 }
 
 /// The other slots that write to the volumes of this one, as far as the plan gives them to this node.

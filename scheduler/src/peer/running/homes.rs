@@ -289,7 +289,7 @@ fn keeps_first_sharer(known: &Knowledge, own: &VolumeHome) -> bool {
 }
 
 /// Records the homes of slots that demoted nodes run for the first time, or with a new volume. The other nodes
-/// would refuse such an entry from the demoted node itself. Only slots that the plan gives to the node count, since
+/// would refuse such an entry from the demoted node itself. Only slots that a plan has given to the node count, since
 /// the node may report any task.
 pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
     let trust = known.desired.registry.trust();
@@ -304,12 +304,13 @@ pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
         for task in tasks.filter(|task| task.state == TaskState::Running) {
             let slot = (task.service, task.slot);
             let is_placed = known.placing.slots.get(&slot) == Some(&Some(*node));
-            if is_placed
+            if (is_placed || has_first_data(known, *node, &slot))
                 && !known.desired.catalog.per_zone().contains(&task.service)
                 && let Some(home) = unrecorded_home(&known.desired, *node, task)
                 && updating::is_first_manager_for(&known.desired, &known.nodes, task.service)
             {
                 let former = known.desired.catalog.home(&slot);
+                mark!("worker-has-started-before-the-plan-changed", !is_placed);
                 mark!(
                     "worker-recreates-lost-data",
                     former.is_some_and(|one| one.node != home.node)
@@ -332,6 +333,19 @@ pub(super) fn record_homes_of_demoted(known: &Knowledge, out: &mut Outbox) {
     for (key, payload) in found.into_iter().rev() {
         out.record_fact(&known.desired, key, payload);
     }
+}
+
+/// Whether a node's task has created the first data of a slot that an earlier plan gave it. Data that a user has released does not count.
+fn has_first_data(known: &Knowledge, node: NodeId, slot: &SlotKey) -> bool {
+    let catalog = &known.desired.catalog;
+    let is_released = |(_, home): (_, &VolumeHome)| {
+        home.is_released
+            && home.node == node.to_string()
+            && (catalog.services().get(&slot.0)).is_some_and(|one| one.spec.name == home.service)
+    };
+    known.placing.gave(slot, node)
+        && catalog.home(slot).is_none()
+        && !catalog.left_homes().any(is_released)
 }
 
 /// The home of a slot that runs on this node. `None`: it is recorded already, or the slot has its data on another

@@ -12,13 +12,13 @@ use crate::{
     volume_moves::{DB, places, spec, update, view},
 };
 
-fn create(world: &mut World, name: &str, constraint: &str) {
+pub(super) fn create(world: &mut World, name: &str, constraint: &str) {
     let spec_json = spec(name, &[constraint]).to_string();
     ordered(world, 0, Order::CreateService { spec_json });
     world.run_for(SECOND * 10);
 }
 
-fn constrain(world: &mut World, by: usize, constraint: &str) {
+pub(super) fn constrain(world: &mut World, by: usize, constraint: &str) {
     let change = update(world, by, &spec(DB, &[constraint]));
     ordered(world, by, change);
 }
@@ -29,7 +29,7 @@ fn label(world: &mut World, machine: usize) {
     order(world, machine, change).expect("the order is accepted");
 }
 
-fn holders(world: &World) -> Vec<usize> {
+pub(super) fn holders(world: &World) -> Vec<usize> {
     let running = world.running().into_iter();
     Vec::from_iter(running.filter(|one| world.machines[*one].contents.contains_key("data")))
 }

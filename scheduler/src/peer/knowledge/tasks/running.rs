@@ -146,6 +146,15 @@ impl Knowledge {
         slots.binary_search_by_key(slot, RunningSlot::key).is_ok()
     }
 
+    /// Whether a manager within reach has yet to confirm a slot of this node.
+    pub(crate) fn awaits_confirmation(&self, slot: &SlotKey) -> bool {
+        let is_near =
+            |node: NodeId| self.nodes.presence.is_alive(&node) && !self.desired.is_distant(&node);
+        self.placing.input.version.keeps_running_slots()
+            && managers_for(&self.desired, self.me()).any(is_near)
+            && !self.is_confirmed_to_run(slot, &self.me())
+    }
+
     /// Counts the running slots that may have changed. Returns whether other slots count now.
     pub(crate) fn count_running_slots(&mut self) -> bool {
         let mut has_changed = false;
