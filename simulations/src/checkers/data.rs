@@ -440,9 +440,9 @@ impl Data {
             last.writes.clone_from(&later.writes);
         }
         let is_second = last.machine != machine && writers(other).any(|(name, _)| name == volume);
+        let has_forgotten = (self.forgot_at.get(&machine)).is_some_and(|at| *at >= last.since);
         if !is_second && writes.starts_with(&last.writes) {
             // It has forgotten a move. The other machine may be about to start on the same files.
-            let has_forgotten = (self.forgot_at.get(&machine)).is_some_and(|at| *at >= last.since);
             if let Some(new) =
                 (self.latest.get_mut(&key)).filter(|_| has_forgotten && last.giver == Some(machine))
             {
@@ -456,6 +456,10 @@ impl Data {
                 name == volume && writes.starts_with(chosen) && *at >= last.began_at
             })
         {
+            // An old disk may have the same files as the snapshot that was chosen on another machine.
+            if let Some(new) = self.latest.get_mut(&key).filter(|_| has_forgotten) {
+                new.since = last.since;
+            }
             self.replaced.push((volume.to_owned(), last));
             return Ok(());
         }
