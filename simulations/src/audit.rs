@@ -46,6 +46,8 @@ exemptions! {
     LateHandover = "late-handover",
     /// A paused node keeps a task.
     Paused = "kept-by-paused-node",
+    /// A task waits for a service that no node can run. The rules judge that service by itself.
+    DependencyDown = "dependency-down",
     /// An update waits for a slot that no node can run.
     UpdateWaits = "update-waits",
     /// A voter has an old copy of its disk.

@@ -8,8 +8,8 @@ use shoal_scheduler::{peer::Peer, spec::Availability};
 use super::{
     Checker,
     demand::{
-        Shortage, electorate, has_diverged_data, has_unrelated_data, lacks_founder, lacks_replica,
-        shortages,
+        Shortage, electorate, has_diverged_data, has_unrelated_data, lacks_dependency,
+        lacks_founder, lacks_replica, shortages,
     },
 };
 use crate::{Machine, World, audit::Exemption, machine::Origin};
@@ -76,6 +76,10 @@ fn is_excused(world: &World, short: &Shortage<'_>) -> bool {
             lacks_replica(world, short.service.id, spec),
         )
         || audit.exempts(Exemption::OldData, has_only_old_data(world, short))
+        || audit.exempts(
+            Exemption::DependencyDown,
+            lacks_dependency(world, short.service.id),
+        )
 }
 
 /// Whether each host that may get data has a leftover of the volume from which the present data, if there is any, does not descend. Data that a

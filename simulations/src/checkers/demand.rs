@@ -194,6 +194,18 @@ pub(super) fn is_shunned<'a>(
     })
 }
 
+/// Whether a service depends on one that no node can run. A cycle is no excuse, because its slots have owners.
+pub(super) fn lacks_dependency(world: &World, service: ServiceId) -> bool {
+    world.audit.views.values().any(|view| {
+        let named = |name: &str| view.services.values().find(|one| one.spec.name == name);
+        view.services.get(&service).is_some_and(|own| {
+            let dependencies = own.spec.dependencies();
+            let mut found = (dependencies.iter()).filter_map(|one| one.find(&own.spec, named));
+            found.any(|other| view.pending.iter().any(|slot| slot.service == other.id))
+        })
+    })
+}
+
 /// Whether no manager can start new voters for a service. For those of a zone, it must be one that other zones can dial.
 pub(super) fn lacks_founder(world: &World, spec: &ServiceSpec) -> bool {
     let can_found = |one: usize| {

@@ -16,7 +16,10 @@ use shoal_scheduler::{
 
 use super::{
     Checker, Happening,
-    demand::{has_diverged_data, has_unrelated_data, is_shunned, lacks_founder, lacks_replica},
+    demand::{
+        has_diverged_data, has_unrelated_data, is_shunned, lacks_dependency, lacks_founder,
+        lacks_replica,
+    },
     forgetful::Forgetful,
 };
 use crate::{Machine, World, audit::Exemption};
@@ -150,6 +153,10 @@ impl Once {
                                         .is_some_and(|image| audit.records.contains_key(image)),
                             )
                     })
+                || audit.exempts(
+                    Exemption::DependencyDown,
+                    runs == 0 && lacks_dependency(world, slot.0),
+                )
                 || audit.exempts(Exemption::Paused, runs == 1 && is_kept)
                 || audit.exempts(
                     Exemption::ServiceLost,
