@@ -30,7 +30,7 @@ fn starting(world: &mut World, name: &str) -> usize {
         all.position(|one| one.tasks.values().any(|task| task.spec.name == name))
     };
     assert!(world.run_until(SECOND * 30, |world| place(world).is_some()));
-    place(world).unwrap()
+    place(world).expect("a machine has the task")
 }
 
 #[test]
