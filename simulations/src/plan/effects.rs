@@ -45,6 +45,9 @@ impl Plan {
                 "it is only for shoal"
             }
             ("disks", _) | ("cluster", "planning") if is_rival => "it is only for shoal",
+            ("runtime", _) if self.services.is_empty() && self.workload.is_none() => {
+                "it needs services or a workload"
+            }
             ("protocol", "load_cap")
                 if !matches!(
                     (&rule, fit.unwrap_or_default()),

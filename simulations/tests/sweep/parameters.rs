@@ -104,6 +104,12 @@ fn a_key_without_an_effect_is_refused() {
             "protocol.ask_through_others",
         ),
         (of_system("shoal", "links.queue = '1 s'"), "links.queue"),
+        (
+            of_system("shoal", "runtime.start = '1 s'")
+                .replace("services = [{ name = 'web', replicas = 8 }]\n", "")
+                .replace(", 'healing'", ""),
+            "runtime.start",
+        ),
         (of_system("shoal", "call_limit = '1 s'"), "call_limit"),
         (
             format!("{STUDY}placement.virtual_nodes = 5"),
