@@ -88,7 +88,13 @@ async fn send(
             sent => return sent.map(drop),
         }
     }
+    let machine = &standbys.machine;
+    let exclusions = machine.excluding.of(&machine.view.borrow(), [&volume]);
+    let hint = match exclusions.is_empty() {
+        true => "",
+        false => ": snapshots and backups lack the files that its service excludes",
+    };
     Err(CopyFailure::lasting(format!(
-        "the snapshot has no file {path} in volume {volume}"
+        "the snapshot has no file {path} in volume {volume}{hint}"
     )))
 }
