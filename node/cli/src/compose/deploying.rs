@@ -88,12 +88,16 @@ pub(super) struct Deployment<'a> {
     pub(super) goal: Option<(Goal, Duration)>,
 }
 
+/// A deployment that has taken place.
+pub(super) struct Done {
+    /// When the first change was made.
+    pub(super) began: jiff::Timestamp,
+    pub(super) lacking_shares: super::shares::Lacking,
+}
+
 impl Deployment<'_> {
-    /// Returns when the first change was made. `None`: it has only shown the plan.
-    pub(super) async fn run(
-        &self,
-        session: &mut Session,
-    ) -> Result<Option<jiff::Timestamp>, CliError> {
+    /// `None`: it has only shown the plan.
+    pub(super) async fn run(&self, session: &mut Session) -> Result<Option<Done>, CliError> {
         let (args, name) = (self.args, self.project.name());
         let app = App::ready(session, name).await?;
         app.check_idle()?;
@@ -163,7 +167,10 @@ impl Deployment<'_> {
             wait_for(session, ids, &existing, goal, limit).await?;
             stopping::until_scaled_down(session, name).await?;
         }
-        Ok(Some(began))
+        Ok(Some(Done {
+            began,
+            lacking_shares: planning.lacking_shares.take(),
+        }))
     }
 
     /// Stores the files, and returns the options of the order.

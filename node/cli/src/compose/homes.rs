@@ -17,6 +17,7 @@ use super::{
     cluster::Cluster,
     draft::{CONSTRAINTS, Draft},
     folders::Folders,
+    shares::Lacking,
 };
 use crate::session::Session;
 
@@ -73,12 +74,12 @@ fn groups(specs: &[ServiceSpec], me: &str) -> Vec<Vec<usize>> {
 }
 
 impl Folders<'_> {
-    /// Gives each service with data its first home, and each new folder its node. `lacking_shares`: ids of nodes, each with a share.
+    /// Gives each service with data its first home, and each new folder its node.
     pub(super) async fn choose_homes(
         &self,
         session: &mut Session,
         drafts: &mut [Draft],
-        lacking_shares: &BTreeSet<(String, String)>,
+        lacking_shares: &Lacking,
     ) -> Result<(), CliError> {
         let joined = super::other_apps::join(session, drafts).await?;
         let (specs, mut warnings) = (
@@ -105,10 +106,7 @@ impl Folders<'_> {
             if !has_data && members.len() == 1 {
                 continue;
             }
-            let has_shares = |id: &str| {
-                let mut all = members.iter().flat_map(|spec| spec.shares_in_use());
-                all.all(|share| !lacking_shares.contains(&(id.to_owned(), share.to_string())))
-            };
+            let has_shares = |id: &str| lacking_shares.allows(id, &members);
             let home = self.home_for(&members, roomy, has_shares)?;
             for index in group.into_iter().filter(|_| has_data) {
                 if home != self.cluster.me {

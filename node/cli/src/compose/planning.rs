@@ -1,6 +1,6 @@
 //! Turns a project into a stack for this cluster.
 
-use std::collections::BTreeSet;
+use std::{cell::RefCell, collections::BTreeSet};
 
 use clap::Args;
 use shoal_api_types::{
@@ -19,6 +19,7 @@ use super::{
     folders::Folders,
     images,
     project::Project,
+    shares::Lacking,
     stopping,
     takeover::Takeover,
     travelling,
@@ -60,6 +61,8 @@ pub(super) struct Planning<'a> {
     pub(super) copies: ProjectCopies,
     /// Whether this command runs on the agent's machine.
     pub(super) is_on_node: bool,
+    /// What the last plan has found.
+    pub(super) lacking_shares: RefCell<Lacking>,
 }
 
 impl<'a> Planning<'a> {
@@ -89,6 +92,7 @@ impl<'a> Planning<'a> {
             deployed,
             takeover,
             copies,
+            lacking_shares: RefCell::default(),
         })
     }
 
@@ -150,6 +154,7 @@ impl<'a> Planning<'a> {
         folders
             .choose_homes(session, &mut drafts, &shares.lacking)
             .await?;
+        self.lacking_shares.replace(shares.lacking);
         copies
             .apply(&mut drafts, cluster)
             .iter()

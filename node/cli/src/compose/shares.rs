@@ -27,9 +27,20 @@ const HOMES: &str = "/.shoal-shares/";
 pub(super) struct Shares {
     /// The share of each such source, as a line of [`ServiceSpec::SHARES_LABEL`].
     of_sources: BTreeMap<PathBuf, String>,
-    /// The ids of nodes, each with a share that it can't use now.
-    pub(super) lacking: BTreeSet<(String, String)>,
+    pub(super) lacking: Lacking,
     pub(super) notes: BTreeSet<String>,
+}
+
+/// The ids of nodes, each with a share that it can't use now.
+#[derive(Default)]
+pub(super) struct Lacking(BTreeSet<(String, String)>);
+
+impl Lacking {
+    /// Whether a node can use all shares of these services.
+    pub(super) fn allows(&self, node: &str, specs: &[&ServiceSpec]) -> bool {
+        let mut shares = specs.iter().flat_map(|spec| spec.shares_in_use());
+        shares.all(|share| !self.0.contains(&(node.to_owned(), share.to_string())))
+    }
 }
 
 /// What a machine has at a path.
@@ -169,8 +180,7 @@ impl Shares {
                 "warning: share {line} is not mounted on {names}, or does not answer, so its services can't start there"
             )));
         }
-        self.lacking
-            .extend(lacking.iter().map(|one| (one.node.clone(), line.clone())));
+        (self.lacking.0).extend(lacking.iter().map(|one| (one.node.clone(), line.clone())));
         Ok(Some(line))
     }
 

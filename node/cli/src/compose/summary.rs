@@ -12,9 +12,14 @@ use shoal_api_types::{
 };
 use shoal_client::error::CliError;
 use shoal_compose::ANONYMOUS_LABEL;
-use shoal_scheduler::spec::{Mount, PortConfig, Protocol, PublishMode, quantity::short_text};
+use shoal_scheduler::spec::{
+    Mount, PortConfig, Protocol, PublishMode, ServiceSpec, quantity::short_text,
+};
 
-use super::cluster::{Cluster, Deployed, has_ended, status};
+use super::{
+    cluster::{Cluster, Deployed, has_ended, status},
+    shares::Lacking,
+};
 use crate::{
     format::{table::align, words::harmless},
     session::Session,
@@ -242,43 +247,29 @@ async fn entrances(
 
 /// The time between two copies of a service's data, and the time until one is restored. A service that only reads
 /// follows the one that writes.
-fn outlook(service: &Deployed, all: &[Deployed]) -> Option<(Duration, Option<Duration>)> {
-    let specs = Vec::from_iter(all.iter().map(|one| &one.spec));
-    let group = shoal_scheduler::placement::groups(&specs)
-        .into_iter()
-        .find(|group| {
-            group
-                .iter()
-                .any(|index| specs[*index].name == service.spec.name)
-        });
-    let copies = match service
-        .spec
-        .container()
-        .mounts
-        .iter()
-        .any(Mount::is_local_data)
-    {
-        true => service.spec.copies(),
-        false => group?.into_iter().find_map(|index| specs[index].copies()),
+fn outlook(spec: &ServiceSpec, group: &[&ServiceSpec]) -> Option<(Duration, Option<Duration>)> {
+    let copies = match spec.container().mounts.iter().any(Mount::is_local_data) {
+        true => spec.copies(),
+        false => group.iter().find_map(|spec| spec.copies()),
     };
     copies.map(|copies| (copies.every, copies.restore_after))
 }
 
-/// Whether a service writes to mirrored volumes, or runs beside one that does.
-fn is_mirrored(service: &Deployed, all: &[Deployed]) -> bool {
+/// A service, and those that run beside it because they share its data.
+fn with_neighbours<'a>(service: &'a Deployed, all: &'a [Deployed]) -> Vec<&'a ServiceSpec> {
     let specs = Vec::from_iter(all.iter().map(|one| &one.spec));
     let groups = shoal_scheduler::placement::groups(&specs).into_iter();
-    let mut beside = groups
-        .filter(|group| {
-            group
-                .iter()
-                .any(|index| specs[*index].name == service.spec.name)
-        })
-        .flatten();
-    service.spec.mirror().is_some() || beside.any(|index| specs[index].mirror().is_some())
+    let mut groups = groups.map(|group| Vec::from_iter(group.into_iter().map(|one| specs[one])));
+    groups
+        .find(|group| group.iter().any(|spec| spec.name == service.spec.name))
+        .unwrap_or_else(|| vec![&service.spec])
 }
 
-pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), CliError> {
+pub(super) async fn print(
+    session: &mut Session,
+    project: &str,
+    lacking_shares: &Lacking,
+) -> Result<(), CliError> {
     let (services, cluster) = (
         Deployed::named(session, project, &[]).await?,
         Cluster::fetch(&session.client).await?,
@@ -325,11 +316,16 @@ pub(super) async fn print(session: &mut Session, project: &str) -> Result<(), Cl
             places = vec!["the machine with a zone's data".to_owned()];
         }
         let fails_over = service.spec.is_per_zone() || !cluster.is_pair();
-        let outlook =
-            outlook(service, &services).map(|(every, after)| (every, after.filter(|_| fails_over)));
+        let group = with_neighbours(service, &services);
+        let outlook = outlook(&service.spec, &group)
+            .map(|(every, after)| (every, after.filter(|_| fails_over)));
+        let is_mirrored = group.iter().any(|spec| spec.mirror().is_some());
         for place in places {
+            let has_heir = cluster.nodes.iter().any(|node| {
+                cluster.name_of(&node.id) != place && lacking_shares.allows(&node.id, &group)
+            });
             waiting
-                .entry((place, outlook, is_mirrored(service, &services)))
+                .entry((place, outlook.filter(|_| has_heir), is_mirrored && has_heir))
                 .or_default()
                 .insert(&service.name);
         }

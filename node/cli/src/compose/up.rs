@@ -124,14 +124,14 @@ pub(super) async fn run(
         selected,
         goal: (!args.no_start).then(|| args.wait.goal()),
     };
-    let Some(began) = deployment.run(session).await?.filter(|_| !args.no_start) else {
+    let Some(done) = deployment.run(session).await?.filter(|_| !args.no_start) else {
         return summary::warn(session, project.name()).await;
     };
-    summary::print(session, project.name()).await?;
+    summary::print(session, project.name(), &done.lacking_shares).await?;
     if args.detach || args.wait.wait {
         return Ok(());
     }
-    attend(session, &deployment, &args, began).await
+    attend(session, &deployment, &args, done.began).await
 }
 
 /// Reads the project, and returns the names of the services to start. A takeover stops all containers of Docker Compose, so these

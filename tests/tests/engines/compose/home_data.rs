@@ -162,6 +162,9 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
         {{ shoal snapshot ls home_db; find .; false; }}"
     ));
     assert_eq!(app.sh("ls data/thumbs"), "2");
+    app.on(2, "umount -l /srv/nas").ok();
+    let said = app.sh("c up -d --yes");
+    assert!(said.contains("these services wait for it: db"), "{said}");
 
     let servers = Vec::from_iter(nas.servers.try_iter());
     let signal = |name: &str| {
@@ -203,6 +206,7 @@ fn a_backup_lacks_caches_an_undo_keeps_them_and_only_a_living_restic_keeps_its_l
         sed -n 's|^/thumbs_data[^/]*/||p' | sort | xargs",
     );
     assert_eq!(listed.ok(), "build build/CACHEDIR.TAG db later thumbs");
+    backup("shoal backup get thumbs_db:/data/a.tmp").refused(&["that its service excludes"]);
 
     // It has the name of a run on m2, and holds an exclusive lock while it waits for its input.
     let locking = r#"export SHOAL_RESTIC_RUN=shoal-$(shoal node inspect -f '{{.ID}}' m2)-7; mkfifo input
