@@ -196,12 +196,14 @@ pub(super) fn is_shunned<'a>(
 
 /// Whether a service depends on one that no node can run. A cycle is no excuse, because its slots have owners.
 pub(super) fn lacks_dependency(world: &World, service: ServiceId) -> bool {
-    world.audit.views.values().any(|view| {
-        let named = |name: &str| view.services.values().find(|one| one.spec.name == name);
-        view.services.get(&service).is_some_and(|own| {
-            let dependencies = own.spec.dependencies();
-            let mut found = (dependencies.iter()).filter_map(|one| one.find(&own.spec, named));
-            found.any(|other| view.pending.iter().any(|slot| slot.service == other.id))
+    let mut peers = world.machines.iter().flat_map(|one| &one.peer);
+    peers.any(|peer| {
+        let (input, plan) = peer.placement();
+        let named = |name: &str| input.services.iter().find(|(_, one)| one.name == name);
+        input.services.get(&service).is_some_and(|spec| {
+            let dependencies = spec.dependencies();
+            let mut found = dependencies.iter().filter_map(|one| one.find(spec, named));
+            found.any(|(id, _)| plan.pending_reason(*id, Slot::Number(1)).is_some())
         })
     })
 }
