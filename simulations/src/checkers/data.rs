@@ -46,7 +46,9 @@ struct Version {
     began_at: Duration,
     /// Whether this machine has created the volume.
     is_first: bool,
-    /// Whether another manager has known the service while its task wrote.
+    /// Whether it has restored a copy, outside of a zone.
+    is_restored: bool,
+    /// Whether another manager has known the service while its task wrote. Of a restored copy: has known its new home.
     is_announced: bool,
     /// The node that has restored an older copy in its place.
     restorer: Option<NodeId>,
@@ -60,10 +62,12 @@ impl Version {
         machine.id() != self.node || machine.is_condemned || world.is_hacked(self.machine)
     }
 
-    /// Whether a worker has created the data for a service of its own order, which the others have refused.
+    /// Whether a worker has the data by an order or a restore of its own, which the others have refused since its demotion.
     fn is_void(&self, judge: &Machine) -> bool {
         let is_worker = |peer: &Peer| peer.registry().trust().is_demoted(&self.node);
-        self.is_first && !self.is_announced && judge.peer.iter().any(is_worker)
+        (self.is_first || self.is_restored)
+            && !self.is_announced
+            && judge.peer.iter().any(is_worker)
     }
 }
 
@@ -236,6 +240,7 @@ impl Data {
                     writes: left.writes.clone(),
                     since: world.now(),
                     is_first: false,
+                    is_restored: false,
                     is_announced: true,
                     began_at: last.began_at,
                     restorer: None,
@@ -327,25 +332,31 @@ impl Data {
     ) -> Option<Option<Version>> {
         let own = &world.machines[machine];
         let writes = &own.contents[&key.0].writes;
-        let is_announced = || {
+        let is_announced = |is_restored: bool| {
             let others = (0..world.machines.len())
                 .filter(|one| *one != machine && world.accepts_orders(*one));
             let service = Key::of(kind::SERVICE, &task.spec.name);
             let mut peers = others.flat_map(|one| &world.machines[one].peer);
-            peers.any(|peer| peer.registry().entry(&service).is_some())
+            peers.any(|peer| match is_restored {
+                true => (peer.data_of(task.report.service, task.report.slot))
+                    .is_some_and(|data| data.0 == own.id()),
+                false => peer.registry().entry(&service).is_some(),
+            })
         };
+        let has_restored = self.restored_at.contains_key(&(machine, key.0.clone()));
         let last = self.latest.get_mut(key);
         let began_at = (last.as_ref())
             .filter(|last| writes.starts_with(&last.writes))
             .map_or(world.now(), |last| last.began_at);
         let mut own_last = last.filter(|last| last.machine == machine);
         if let Some(last) = &mut own_last {
-            last.is_announced = last.is_announced || is_announced();
+            last.is_announced = last.is_announced || is_announced(last.is_restored);
             if last.writes == *writes {
                 return None;
             }
         }
         let own_last = own_last.as_deref();
+        let is_restored = own_last.map_or(has_restored && key.1.is_none(), |last| last.is_restored);
         let version = Version {
             machine,
             node: own.id(),
@@ -355,7 +366,9 @@ impl Data {
             is_first: own_last.map_or(writes.iter().all(|id| own.tasks.contains_key(id)), |last| {
                 last.is_first
             }),
-            is_announced: own_last.map_or_else(is_announced, |last| last.is_announced),
+            is_restored,
+            is_announced: own_last
+                .map_or_else(|| is_announced(is_restored), |last| last.is_announced),
             restorer: None,
             giver: None,
         };
