@@ -94,6 +94,16 @@ impl Acknowledged {
             })
     }
 
+    /// The same for a write that only this removed machine held, which has then replaced it.
+    fn was_left_for_void(&self, machine: usize, promise: &Promise) -> bool {
+        self.left.iter().any(|(holder, later)| {
+            *holder == machine
+                && later.key == promise.key
+                && later.at > promise.at
+                && self.demoted.contains(&later.actor.node)
+        })
+    }
+
     fn lost(&mut self, machine: usize) {
         for promise in &mut self.promises {
             promise.holders.remove(&machine);
@@ -205,7 +215,8 @@ impl Checker for Acknowledged {
             let is_safe = promise.is_known(world) || promise.is_left_behind(world, *machine);
             let mut peers = world.machines.iter().filter_map(|one| one.peer.as_ref());
             let is_void = self.demoted.contains(&promise.actor.node)
-                || peers.any(|peer| promise.may_be_void(world, peer.registry()));
+                || peers.any(|peer| promise.may_be_void(world, peer.registry()))
+                || self.was_left_for_void(*machine, promise);
             if !is_safe && !is_forgotten && !world.audit.exempts(Exemption::VoidWrite, is_void) {
                 return Err(format!(
                     "{} was acknowledged at {:.3} s by n{}, which was removed; no node has it, and the removed machine \
