@@ -17,7 +17,6 @@ use super::{
     cluster::Cluster,
     draft::{CONSTRAINTS, Draft},
     folders::Folders,
-    shares::Lacking,
 };
 use crate::session::Session;
 
@@ -74,12 +73,12 @@ fn groups(specs: &[ServiceSpec], me: &str) -> Vec<Vec<usize>> {
 }
 
 impl Folders<'_> {
-    /// Gives each service with data its first home, and each new folder its node.
+    /// Gives each service with data its first home, and each new folder its node. `has_shares`: whether a node can use those of some services.
     pub(super) async fn choose_homes(
         &self,
         session: &mut Session,
         drafts: &mut [Draft],
-        lacking_shares: &Lacking,
+        has_shares: impl Fn(&str, &[&ServiceSpec]) -> bool,
     ) -> Result<(), CliError> {
         let joined = super::other_apps::join(session, drafts).await?;
         let (specs, mut warnings) = (
@@ -106,8 +105,7 @@ impl Folders<'_> {
             if !has_data && members.len() == 1 {
                 continue;
             }
-            let has_shares = |id: &str| lacking_shares.allows(id, &members);
-            let home = self.home_for(&members, roomy, has_shares)?;
+            let home = self.home_for(&members, roomy, |id| has_shares(id, &members))?;
             for index in group.into_iter().filter(|_| has_data) {
                 if home != self.cluster.me {
                     check_volumes(session, self.cluster, &specs[index], &home).await?;

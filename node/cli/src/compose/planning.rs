@@ -152,7 +152,9 @@ impl<'a> Planning<'a> {
             .chain(&super::exclusions::warnings(&drafts))
             .try_for_each(|warning| session.out.note(warning))?;
         folders
-            .choose_homes(session, &mut drafts, &shares.lacking)
+            .choose_homes(session, &mut drafts, |node, specs| {
+                shares.lacking.allows(node, specs)
+            })
             .await?;
         self.lacking_shares.replace(shares.lacking);
         copies
