@@ -76,7 +76,9 @@ is_last_write_copied() {
     elsewhere sh -c "tail -n 1 /var/lib/docker/shoal-standbys/*/${APP}_*/files/*/ledger" | grep -q ^end
 }
 
-is_folder_current() { [ "$(grep ^start data/ledger)" = "$(c exec -T db grep ^start /data/ledger)" ]; }
+is_folder_current() {
+    starts=$(c exec -T db cat /data/ledger | grep ^start) && [ "$(grep ^start data/ledger)" = "$starts" ]
+}
 
 until_restores_are_on() {
     while shoal service inspect --format '{{json .Spec}} {{json .UpdateStatus}}' "${APP}_db" | grep -Eq '"never"|"updating"'; do

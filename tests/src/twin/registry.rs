@@ -14,7 +14,7 @@ const TYPES: &str = "application/vnd.docker";
 /// The repository that has the layer.
 const BASE: &str = "base";
 const MAKE_LAYER: &str = r#"set -e; mkdir root; cp -r "$0"/. root; mkdir root/bin root/data root/tmp; cp "$(command -v busybox)" root/bin
-for one in sh sleep cat dd httpd wget killall test false printf; do ln -s busybox root/bin/$one; done
+for one in sh sleep cat dd httpd wget killall test false printf mkdir touch; do ln -s busybox root/bin/$one; done
 tar -C root -cf layer.tar .; gzip -k layer.tar"#;
 
 /// A new version of an image.
