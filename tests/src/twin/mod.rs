@@ -17,6 +17,7 @@ mod report;
 mod running;
 mod shortening;
 mod side;
+mod starts;
 mod steps;
 
 pub use accepted::table_of_differences;

@@ -16,6 +16,7 @@ use super::{
     registry::{Release, Releases},
     report::Outcome,
     side::{Ledger, Side},
+    starts,
     steps::Cost,
 };
 
@@ -294,14 +295,23 @@ impl<'a> Pair<'a> {
                 sight.insert(aspect, value);
             }
         };
-        let answers = ledgers.iter().all(Option::is_some);
-        if answers && cost != Cost::Any && outages[0] > outages[1] + OUTAGE_MARGIN {
-            add(Aspect::Outage, outages.map(|one| format!("{one:.0?}")));
-        }
         let restarted = [0, 1].map(|index| {
             let ledger = ledgers[index].as_ref().filter(|_| !runs[index].is_empty());
             ledger.map(|one| one.last_start != runs[index])
         });
+        if cost != Cost::Any && (ledgers[1].as_ref()).is_some_and(|one| one.last_start != runs[1]) {
+            starts::note(outages[1]);
+        }
+        // A restart that only Shoal makes is held against those that Compose has made of other apps meanwhile.
+        let usual = match restarted {
+            [Some(true), Some(false)] => outages[1].max(starts::slowest_since(taken.began)),
+            _ => outages[1],
+        };
+        let answers = ledgers.iter().all(Option::is_some);
+        if answers && cost != Cost::Any && outages[0] > usual + OUTAGE_MARGIN {
+            let shown = [outages[0], usual].map(|one| format!("{one:.0?}"));
+            add(Aspect::Outage, shown);
+        }
         if cost == Cost::AsCompose && restarted == [Some(true), Some(false)] {
             add(Aspect::Restart, ["a restart", "none"].map(str::to_owned));
         }
