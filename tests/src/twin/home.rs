@@ -2,7 +2,7 @@
 
 use std::{thread, time::Duration};
 
-use crate::{Lab, Said, docker_compose, has_programs, within};
+use crate::{Lab, Nas, Said, docker_compose, has_programs, within};
 
 use super::registry::Registry;
 
@@ -22,13 +22,15 @@ pub enum Engines {
 pub(crate) struct Home {
     pub(crate) registry: Registry,
     pub(crate) lab: Lab,
+    /// All machines mount it, also after each boot.
+    nas: Option<Nas>,
     /// The path of the real Docker Compose.
     pub(crate) compose: &'static str,
 }
 
 impl Home {
     /// `None`: this computer lacks something, which was printed.
-    pub(crate) fn set_up(will_grow: bool, engines: Engines) -> Option<Self> {
+    pub(crate) fn set_up(will_grow: bool, has_nas: bool, engines: Engines) -> Option<Self> {
         let compose = docker_compose().filter(|_| has_programs(&["docker-registry", "curl"]))?;
         let newest = match engines {
             Engines::Installed => "",
@@ -44,9 +46,11 @@ impl Home {
         let registry = Registry::start(&lab);
         let home = Self {
             registry,
+            nas: has_nas.then(|| Nas::start(&lab)),
             lab,
             compose,
         };
+        (1..=home.spare()).for_each(|machine| home.mount_nas(machine));
         home.await_cluster(1);
         Some(home)
     }
@@ -57,6 +61,12 @@ impl Home {
 
     pub(crate) fn sh(&self, machine: usize, script: &str) -> Said {
         (self.lab).run(&["run", &machine.to_string(), "sh", "-ec", script])
+    }
+
+    fn mount_nas(&self, machine: usize) {
+        if let Some(nas) = &self.nas {
+            self.sh(machine, nas.mount()).ok();
+        }
     }
 
     /// Returns when the machines are up again. `members`: the size of the cluster before.
@@ -109,6 +119,7 @@ impl Home {
         all(&["mend"]);
         all(&["boot"]);
         for machine in machines {
+            self.mount_nas(*machine);
             within(PATIENCE, "an engine after a boot", || {
                 self.lab.engine(*machine, &["ps", "-q"]).checked().map(drop)
             });

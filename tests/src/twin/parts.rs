@@ -63,6 +63,7 @@ pub(crate) const PARTS: &[Part] = &[
     part("read-only-config", "config", 25, "", r#"{"services": {"db": {"volumes": ["./conf:/conf:ro"]}}}"#),
     part("pull-always", "pull", 15, "", r#"{"all": {"pull_policy": "always"}}"#),
     part("cache", "cache", 30, "", r#"{"services": {"db": {"x-shoal": {"exclude": ["/data/cache/"]}}}}"#),
+    part("share", "share", 20, "", r#"{"services": {"db": {"volumes": ["/srv/nas/${COMPOSE_PROJECT_NAME}:/nas"]}}}"#),
     // This concerns only the registry.
     part("two-platforms", "platforms", 50, "", "{}"),
 ];

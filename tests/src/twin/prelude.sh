@@ -70,6 +70,10 @@ soon() {
 
 fill_cache() { c exec -T db sh -c 'mkdir -p /data/cache; touch /data/cache/filled /data/filled'; }
 
+backup() { RESTIC_PASSWORD=twin shoal backup "$@" --repo "/srv/backup-$APP"; }
+mark() { c exec -T db touch /data/mark; }
+is_unmarked() { c exec -T db test ! -e /data/mark; }
+
 # These look at the standby of machine 2.
 is_copied() { elsewhere sh -c "ls /var/lib/docker/shoal-standbys/*/${APP}_*/files/*/$1"; }
 is_last_write_copied() {

@@ -96,7 +96,8 @@ pub fn run(histories: &[History], settings: Settings) -> Option<Vec<Report>> {
         histories.iter().all(|one| one.events() == events),
         "histories with other events need a lab of their own"
     );
-    let home = Home::set_up(events.contains(&"JOIN"), settings.engines)?;
+    let has_nas = histories.iter().any(|one| one.app.has("share"));
+    let home = Home::set_up(events.contains(&"JOIN"), has_nas, settings.engines)?;
     let pairs = (0..)
         .zip(histories)
         .map(|(index, history)| Pair::new(&home, index, history));

@@ -152,6 +152,8 @@ pub(crate) const STEPS: &[Step] = &[
     step("down-into-copies", 6, "shoal made runs copies three !away !stopped !unnamed-volume", UP).both("c down; c up -d").shoal("until_copied; c down; soon is_last_write_copied; c up -d").costs(Cost::Any),
     step("fill-cache", 10, "shoal made runs copies three !away !stopped cache", "").shoal("fill_cache; soon is_copied filled; ! is_copied cache/filled"),
     step("read-folder", 10, "shoal made runs !stopped folder away", "").shoal("soon is_folder_current"),
+    step("use-share", 10, "shoal made runs !stopped share", "").shoal(r#"c exec -T db sh -c "echo $APP-$N >/nas/note"; grep -qx $APP-$N /srv/nas/$APP/note"#),
+    step("restore-backup", 2, "shoal made runs !stopped !edited !migration !sidecar", "").both("c stop; c start").shoal("c stop; soon backup create; c start; mark; backup restore --app $APP --force; c start; soon is_unmarked").costs(Cost::Any).unvisited(),
     step("move-app", 3, "shoal made runs three !stopped", "away").shoal("shoal volume move $APP $(other_machine)").costs(Cost::Restart),
     step("move", 6, "shoal made runs three !stopped", "away").shoal("shoal volume move ${APP}_db 1 $(other_machine)").costs(Cost::Restart),
     step("move-migration", 0, "shoal made runs three !stopped migration", "away").shoal("shoal volume move ${APP}_migrate 1 $(other_machine)").costs(Cost::Restart),

@@ -12,6 +12,7 @@ const SHORTENED: &[&str] = &[
     "volume front failing-check always: JOIN begin up-and-wait copies move docker-stop leave",
     // Data.
     "folder port always cache: JOIN begin quick-copies fill-cache down-into-copies move-app read-folder leave",
+    "volume port always share: JOIN begin quick-copies move-app use-share leave",
     // Updates.
     "volume front unless-stopped: JOIN begin docker-stop-front update leave",
     "volume port always two-platforms: JOIN begin update-other-platform update-and-undo update-by-itself leave",

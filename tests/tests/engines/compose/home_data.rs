@@ -1,14 +1,8 @@
 //! Data as homes have it: caches, a NAS, and a disk with exFAT.
 
-use std::{
-    net::TcpListener,
-    os::fd::OwnedFd,
-    path::PathBuf,
-    process::{Child, Command, Stdio},
-    sync::mpsc,
-};
+use std::{path::PathBuf, process::Command};
 
-use shoal_tests::Lab;
+use shoal_tests::{Lab, Nas};
 
 use super::App;
 use crate::Turn;
@@ -17,48 +11,6 @@ const CACHES: &str =
     "mkdir -p data/thumbs data/build; touch data/thumbs/1 data/a.tmp data/build/1 data/db
     echo 'Signature: 8a477f597d28d172789f06886806bc55' >data/build/CACHEDIR.TAG";
 const EXCLUDE: &str = "x-shoal: {exclude: [/data/thumbs/, '*.tmp', CACHEDIR.TAG]}";
-
-/// A folder of this computer, served by SFTP.
-struct Nas {
-    folder: tempfile::TempDir,
-    /// The command that mounts it at `/srv/nas`.
-    mount: String,
-    /// A server does not notice that its client has lost the power.
-    servers: mpsc::Receiver<Child>,
-}
-
-impl Drop for Nas {
-    fn drop(&mut self) {
-        for mut server in self.servers.try_iter() {
-            let _ = server.kill().and_then(|()| server.wait());
-        }
-    }
-}
-
-fn serve_nas(lab: &Lab) -> Nas {
-    let (folder, (started, servers)) = (tempfile::tempdir().expect("a folder"), mpsc::channel());
-    let listener = TcpListener::bind((lab.address(254), 0)).expect("a free port");
-    let address = listener.local_addr().expect("an address");
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let input = OwnedFd::from(stream.try_clone().expect("a descriptor"));
-            let mut server = Command::new("/usr/lib/openssh/sftp-server");
-            server.stdin(input).stdout(OwnedFd::from(stream));
-            let _ = started.send(server.stderr(Stdio::null()).spawn().expect("sftp-server"));
-        }
-    });
-    let mount = format!(
-        "mkdir -p /srv/nas; sshfs -o directport={} {}:{} /srv/nas >/dev/null 2>&1",
-        address.port(),
-        address.ip(),
-        folder.path().display()
-    );
-    Nas {
-        folder,
-        mount,
-        servers,
-    }
-}
 
 /// A loop device with exFAT.
 struct Disk(PathBuf);
@@ -94,10 +46,10 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
   db: {{IDLE, volumes: ['./data:/data', '/srv/nas/inbox:/inbox', '/srv/usb/photos:/photos'], {EXCLUDE}}}
   player: {{IDLE, volumes: ['/srv/nas/films:/films:ro']}}"
     );
-    let (app, nas) = (App::new(&lab, "home", &file), serve_nas(&lab));
-    let (mount_nas, usb) = (&nas.mount, Disk::new(&app));
-    std::fs::create_dir(nas.folder.path().join("films")).unwrap();
-    std::fs::write(nas.folder.path().join("films/one"), "film").unwrap();
+    let (app, nas) = (App::new(&lab, "home", &file), Nas::start(&lab));
+    let (mount_nas, usb) = (nas.mount(), Disk::new(&app));
+    std::fs::create_dir(nas.folder().join("films")).unwrap();
+    std::fs::write(nas.folder().join("films/one"), "film").unwrap();
     app.on(2, mount_nas).ok();
     app.on(3, "mkdir /srv/nas").ok();
     app.sh(&format!(
@@ -166,21 +118,11 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
     let said = app.sh("c up -d --yes");
     assert!(said.contains("these services wait for it: db"), "{said}");
 
-    let servers = Vec::from_iter(nas.servers.try_iter());
-    let signal = |name: &str| {
-        let mut kill = Command::new("kill");
-        kill.args(["-s", name]);
-        kill.args(servers.iter().map(|one| one.id().to_string()));
-        kill.status().unwrap();
-    };
     let alarms = "shoal status 2>&1 | grep -c '/srv/nas does not answer on m1' || true";
-    signal("STOP");
+    nas.signal("STOP");
     app.soon(alarms, "1");
-    signal("CONT");
+    nas.signal("CONT");
     app.soon(alarms, "0");
-    for mut server in servers {
-        let _ = server.kill().and_then(|()| server.wait());
-    }
 }
 
 #[test]
