@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -16,6 +16,7 @@ use super::{
     apps,
     copies::CopyRecords,
     files::Files,
+    groups::CopiedGroups,
     homes::read_home,
     service::{Service, read_service, service_of_finding},
 };
@@ -82,6 +83,8 @@ pub(crate) struct Catalog {
     /// Whether all nodes have [`zone::FLEET_LEVEL`].
     has_fleet_level: bool,
     visited: Option<String>,
+    /// Each round of copies needs them several times, and finding them compares all slots. Any change empties this.
+    pub(in crate::peer) copied_groups: OnceLock<CopiedGroups>,
     /// Grows with each change.
     pub(crate) revision: u64,
     /// Grows when entries about nodes change.
@@ -253,6 +256,7 @@ impl Catalog {
     pub(crate) fn of_zone(&self, registry: &Registry, zone: &str) -> Self {
         let mut theirs = Self {
             visited: Some(zone.to_owned()),
+            copied_groups: OnceLock::new(),
             ..self.clone()
         };
         theirs.refresh_zone_data(registry);
@@ -296,6 +300,7 @@ impl Catalog {
     /// Decodes the changed entries. Returns what depends on them.
     pub(crate) fn refresh(&mut self, registry: &Registry, changed: &BTreeSet<Key>) -> Touched {
         self.revision += 1;
+        self.copied_groups.take();
         let mut touched = Touched::default();
         let (nodes_revision, per_zone, used_zones) = (
             self.nodes_revision,

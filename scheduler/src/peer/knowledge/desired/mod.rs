@@ -11,6 +11,7 @@ pub(in crate::peer) mod catalog;
 pub(crate) mod copies;
 pub(in crate::peer) mod files;
 mod footprints;
+pub(in crate::peer) mod groups;
 mod heard;
 mod homes;
 pub(in crate::peer) mod quotas;

@@ -11,14 +11,14 @@ use crate::{
     peer::{
         knowledge::{
             Clock, Desired,
-            desired::{catalog::name_of_slot, zones::is_zoned},
+            desired::{catalog::name_of_slot, groups::CopiedGroups, zones::is_zoned},
         },
         orders::draft::Draft,
         outbox::write_requests::Takeover,
     },
     reconcile::SlotKey,
     registry::{Key, kind},
-    spec::{Copies, ServiceSpec},
+    spec::ServiceSpec,
     volume::{self, CopyRecord, CopyTopic, SERVICE_LABEL, SavedVolume, SnapshotJob, SnapshotWork},
 };
 
@@ -29,9 +29,15 @@ pub(in crate::peer) fn millis(wall: Duration) -> u64 {
 
 /// The slots whose volumes have copies, each with the node that has its data. If several slots write to the same
 /// volumes, only the first is listed.
-pub(in crate::peer) fn copied_groups(desired: &Desired) -> Vec<(SlotKey, Group, Copies)> {
+pub(in crate::peer) fn copied_groups(desired: &Desired) -> CopiedGroups {
+    let known = &desired.catalog.copied_groups;
+    debug_assert!(known.get().is_none_or(|all| *all == find_copied(desired)));
+    known.get_or_init(|| find_copied(desired)).clone()
+}
+
+fn find_copied(desired: &Desired) -> CopiedGroups {
     let catalog = &desired.catalog;
-    let mut found: Vec<(SlotKey, Group, Copies)> = Vec::new();
+    let mut found = CopiedGroups::new();
     for (slot, _) in catalog.homes() {
         let service = catalog.services().get(&slot.0);
         if let Some(settings) = service.and_then(|one| one.spec.copies())

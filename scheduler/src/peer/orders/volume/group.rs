@@ -11,6 +11,7 @@ use std::{
 use shoal_membership::NodeId;
 
 use super::{ownership, slot_for_people};
+pub(in crate::peer) use crate::peer::knowledge::desired::groups::Group;
 use crate::{
     payload::VolumeHome,
     peer::knowledge::{Desired, Placing},
@@ -20,19 +21,6 @@ use crate::{
     task::{ServiceId, Slot},
     volume::{self, MovedVolume},
 };
-
-/// Volumes on one node, and all slots that write to them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::peer) struct Group {
-    /// The node that has the volumes.
-    pub(in crate::peer) from: NodeId,
-    /// The slots of existing services.
-    pub(in crate::peer) slots: BTreeSet<SlotKey>,
-    /// The slots under which the homes are recorded. They include slots that were removed and may come back.
-    pub(in crate::peer) homes: BTreeSet<SlotKey>,
-    /// The volumes, by their names on the engine.
-    pub(in crate::peer) volumes: BTreeMap<String, MovedVolume>,
-}
 
 /// The name of a slot's volume on any engine. It keeps the templates that depend on the node or the task.
 fn name_of(source: &str, service: &str, slot: Slot) -> String {
