@@ -1,8 +1,10 @@
 //! Freezes and thaws the control group of a container, without the engine.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
+    path::Path,
+    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -12,12 +14,27 @@ use crate::proc_table::Process;
 
 /// The files that freeze the control groups with a container's name. There is only one, unless a user of this machine has
 /// made a group with the same name.
+#[derive(Clone)]
 pub(crate) struct Freezer(BTreeSet<String>);
+
+/// By the ids of containers. A search reads a file of each process of the machine, which costs more than a small round of copies.
+static FOUND: Mutex<BTreeMap<String, Freezer>> = Mutex::new(BTreeMap::new());
 
 impl Freezer {
     /// The freezer of the running container with this full id.
     pub(crate) fn of(id: &str) -> Self {
-        Self::among(Process::all().map(|process| process.pid), id)
+        let found = || FOUND.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = found().get(id).filter(|known| known.exists()) {
+            return known.clone();
+        }
+        let new = Self::among(Process::all().map(|process| process.pid), id);
+        found().insert(id.to_owned(), new.clone());
+        found().retain(|_, known| known.exists());
+        new
+    }
+
+    fn exists(&self) -> bool {
+        !self.0.is_empty() && self.0.iter().all(|file| Path::new(file).exists())
     }
 
     /// The same, if some of its processes are known. This is quicker.
