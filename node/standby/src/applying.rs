@@ -38,15 +38,18 @@ struct Applying {
     top: Folder,
     open: Option<File>,
     unflushed: BTreeSet<Vec<u8>>,
+    /// Another file that is flushed with them.
+    beside: Option<File>,
 }
 
-/// Applies changes, and flushes them. Returns the round that they complete.
-pub(crate) fn apply(files: &Path, mut changes: &[u8]) -> Result<Option<Round>, Error> {
+/// Applies changes, and flushes them. If they complete a round, that then replaces the file `round_file`.
+pub(crate) fn apply(files: &Path, mut changes: &[u8], round_file: &Path) -> Result<(), Error> {
     let (mut applying, mut round) = (
         Applying {
             top: Folder::open(files)?,
             open: None,
             unflushed: BTreeSet::new(),
+            beside: None,
         },
         None,
     );
@@ -56,10 +59,19 @@ pub(crate) fn apply(files: &Path, mut changes: &[u8]) -> Result<Option<Round>, E
             change => applying.change(&change)?,
         }
     }
+    let new = round_file.with_extension("new");
+    if let Some(round) = &round {
+        fs::write(&new, round.to_json())?;
+        applying.beside = Some(File::open(&new)?);
+    }
     if !bugs::is_planted(PlantedBug::StandbySkipsFlush) {
         applying.flush()?;
     }
-    Ok(round)
+    if round.is_some() {
+        fs::rename(new, round_file)?;
+        folder::flush_name(round_file)?;
+    }
+    Ok(())
 }
 
 impl Applying {
@@ -177,6 +189,7 @@ impl Applying {
             let threads = Vec::from_iter(parts.map(|part| {
                 thread::Builder::new().spawn_scoped(scope, || part.iter().try_for_each(flush))
             }));
+            self.beside.iter().try_for_each(File::sync_data)?;
             threads.into_iter().try_for_each(|thread| {
                 thread?
                     .join()

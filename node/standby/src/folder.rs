@@ -4,7 +4,7 @@
 use std::{
     ffi::OsStr,
     fs::{self, File},
-    io::{self, Write},
+    io,
     os::{fd::AsRawFd, unix::ffi::OsStrExt},
     path::{Path, PathBuf},
 };
@@ -126,16 +126,6 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
 /// Flushes the folder in which a name was made or removed.
 pub(crate) fn flush_name(path: &Path) -> io::Result<()> {
     File::open(path.with_file_name(""))?.sync_all()
-}
-
-/// After a power cut, the file has its old contents or the new ones.
-pub(crate) fn replace(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(contents)?;
-    file.sync_data()?;
-    fs::rename(new, path)?;
-    flush_name(path)
 }
 
 /// The extended attributes of a file, or of a link itself.

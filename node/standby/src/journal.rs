@@ -104,8 +104,12 @@ impl Journal {
             .ok_or(Error::Bad)
     }
 
+    /// A crash may bring the part back, until [`Self::flush`] is called or another part is appended.
     pub(crate) fn remove(&self, part: Part) -> io::Result<()> {
-        fs::remove_file(self.path(part))?;
-        flush_name(&self.path(part))
+        fs::remove_file(self.path(part))
+    }
+
+    pub(crate) fn flush(&self) -> io::Result<()> {
+        File::open(&self.0)?.sync_all()
     }
 }

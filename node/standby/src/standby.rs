@@ -160,6 +160,7 @@ impl Standby {
                 {
                     self.remove(INDEX)?;
                     self.journal().remove(part)?;
+                    self.journal().flush()?;
                 }
             }
             _ => {}
@@ -186,9 +187,9 @@ impl Standby {
             parts.len()
         });
         let applied = parts.into_iter().take(count).try_for_each(|part| {
-            if let Some(round) = applying::apply(&self.files(), &journal.read(part)?)? {
-                folder::replace(&self.0.join(ROUND), &round.to_json())?;
-            }
+            // Only the last applied part can be applied again. Usually this flush has nothing to write.
+            journal.flush()?;
+            applying::apply(&self.files(), &journal.read(part)?, &self.0.join(ROUND))?;
             Ok(journal.remove(part)?)
         });
         match &applied {
