@@ -21,6 +21,9 @@ use crate::{
 /// How long a machine is off during a reboot.
 const BOOT_TIME: Duration = Duration::from_secs(5);
 
+/// The key of the only event that must be asked for.
+pub(crate) const AN_HOUR: &str = "hour";
+
 pub(crate) struct Event {
     /// The word that selects it.
     pub(crate) key: &'static str,
@@ -66,10 +69,11 @@ pub(crate) const fn alone(
 }
 
 /// The power cuts come last, because they may leave the data on other machines.
-pub(crate) const EVENTS: [Event; 17] = [
+pub(crate) const EVENTS: [Event; 18] = [
     event("quiet", "quiet time", |home, _| {
         home.record(costs::measure(&home.lab, home.form.quiet))
     }),
+    event(AN_HOUR, "a quiet hour", rest_for_an_hour),
     event("network-10", "network gone for 10 s", break_network::<10>),
     event("network-30", "network gone for 30 s", break_network::<30>),
     event(
@@ -105,6 +109,14 @@ pub(crate) const EVENTS: [Event; 17] = [
     }),
     alone("spread", "m3 returns", boot),
 ];
+
+/// Measures until the copies are an hour old, and then a quiet time of their second hour.
+fn rest_for_an_hour(home: &mut Home, _: &mut Course) {
+    let rest = Duration::from_hours(1).saturating_sub(home.protected_at.elapsed());
+    for time in [rest, home.form.quiet] {
+        home.record(costs::measure(&home.lab, time));
+    }
+}
 
 pub(crate) fn break_network<const SECONDS: u64>(home: &mut Home, course: &mut Course) {
     let lab = &home.lab;

@@ -33,6 +33,8 @@ pub(crate) struct Home {
     /// Shoal, and then Compose.
     pub(crate) sides: [Side; 2],
     pub(crate) lab: Lab,
+    /// When the set-up ended.
+    pub(crate) protected_at: Instant,
     pub(crate) without_power: Vec<usize>,
     pub(crate) has_second_disk: bool,
     pub(crate) messages: Receiver<String>,
@@ -69,6 +71,7 @@ impl Home {
                 Side::start("Shoal", &ALL, floating, form),
                 Side::start("Compose", &[CONTROL], control, form),
             ],
+            protected_at: began,
             without_power: Vec::new(),
             has_second_disk: true,
             messages,
@@ -83,6 +86,7 @@ impl Home {
             began.elapsed()
         );
         home.protect_apps();
+        home.protected_at = Instant::now();
         Some(home)
     }
 

@@ -32,7 +32,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use events::EVENTS;
+use events::{AN_HOUR, EVENTS};
 use form::Form;
 use home::Home;
 
@@ -82,7 +82,8 @@ fn main() -> ExitCode {
         table.extend(rows);
     }
     for event in EVENTS.into_iter().filter(|_| soak.is_none()) {
-        if wanted.is_empty() || wanted.iter().any(|key| key == event.key) {
+        let is_usual = wanted.is_empty() && event.key != AN_HOUR;
+        if is_usual || wanted.iter().any(|key| key == event.key) {
             eprintln!("after {:.0?}: {}", began.elapsed(), event.name);
             let rows = rows::measure(&mut home, &event);
             eprintln!("{rows}");
