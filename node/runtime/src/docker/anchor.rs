@@ -9,6 +9,7 @@ use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
+    sync::{Mutex, PoisonError},
 };
 
 use nix::sys::statvfs::{FsFlags, statvfs};
@@ -26,6 +27,9 @@ const REPLACED: &str = ".shoal-replaced-";
 
 /// The only file of an empty folder that has arrived in an anchor. It is removed before a task starts.
 pub(super) const EMPTY: &str = ".shoal-empty";
+
+/// The start of a task, the end of a mirror, `leave` and the care of folders all settle data. Two at once could delete it.
+static REPLACING: Mutex<()> = Mutex::new(());
 
 /// An anchor, by the folder in which the engine keeps the volume's data.
 pub(super) struct Anchor<'a>(pub(super) &'a Path);
@@ -139,6 +143,7 @@ impl Anchor<'_> {
     /// Puts data that has returned into the folder's place. Returns the new path of what it replaces, if that is kept. After a crash, the
     /// next call finishes the work. `in_use`: the paths that running containers have mounted.
     pub(super) fn settle(&self, folder: &Path, in_use: &[PathBuf]) -> io::Result<Option<PathBuf>> {
+        let _alone = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
         cover::remove(folder)?;
         let (arrived, spent) = (beside(folder, ARRIVED), beside(self.0, "spent"));
         let fixed = Fixed {
@@ -337,6 +342,29 @@ mod tests {
             .map(|path| at(path).exists()),
             [true, false, true]
         );
+    }
+
+    #[test]
+    fn returned_data_stays_whole_if_several_threads_put_it_into_its_folder() {
+        // On another file system, the data is copied, which takes a while.
+        for place in [std::env::temp_dir(), "/dev/shm".into()] {
+            for _ in 0..10 {
+                let (engine, home) = (tempfile::tempdir_in(&place), tempfile::tempdir());
+                let (engine, home) = (engine.unwrap(), home.unwrap());
+                let (data, folder) = (engine.path().join("_data"), home.path().join("data"));
+                for (path, text) in [(&data, "new"), (&folder, "old")] {
+                    fs::create_dir(path).unwrap();
+                    fs::write(path.join("file"), text).unwrap();
+                }
+                std::thread::scope(|scope| {
+                    for _ in 0..3 {
+                        scope.spawn(|| Anchor(&data).settle(&folder, &[]).unwrap());
+                    }
+                });
+                assert_eq!(fs::read_to_string(folder.join("file")).unwrap(), "new");
+                assert_eq!(fs::read_dir(&data).unwrap().count(), 0);
+            }
+        }
     }
 
     #[test]
