@@ -293,3 +293,24 @@ fn a_death_loses_ten_seconds_although_few_rounds_are_recorded() {
         );
     }
 }
+
+#[test]
+fn a_keeper_that_fails_does_not_slow_the_rounds_of_the_other() {
+    for seed in 0..4 {
+        let settings = [("copies", "2"), ("every", "1m"), ("pause_share", "1%")];
+        let mut world = with(&[DB], &settings, 3, seed);
+        for second in 0..130 + 13 * seed {
+            world.machines[2].refuses_rounds = second >= 70;
+            write(&mut world, 0, "data");
+            pass(&mut world, SECOND);
+        }
+        let all = writes(&world, 0);
+        world.machines[2].refuses_rounds = false;
+        world.cut_power(0);
+        let new = restored(&mut world, SECOND * 40);
+        assert!(
+            writes(&world, new).starts_with(&all[..all.len() - 10]),
+            "seed {seed}"
+        );
+    }
+}

@@ -330,10 +330,12 @@ impl Held {
             .round
             .take_if(|round| !round.advance(known, out, jobs, copied))
         {
-            if round.has_failed() {
+            // A keeper that fails does not slow the rounds of the others.
+            let is_served = !round.keepers().is_empty();
+            if round.has_failed() && !is_served {
                 self.schedule.note_cost(None);
-            } else if round.may_pause && writers != Writers::Stopped && !round.keepers().is_empty()
-            {
+            }
+            if is_served && !round.has_failed() && round.may_pause && writers != Writers::Stopped {
                 self.long_pauses.end();
             }
             let is_recorded;
