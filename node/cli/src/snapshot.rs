@@ -75,7 +75,7 @@ pub(crate) enum SnapshotCommand {
     Restore(RestoreArgs),
     /// Read the copies in full now; a damaged copy is marked, and made again
     Verify {
-        /// Read only the copies of the service with this name
+        /// Read only the copies of the app or service with this name
         service: Option<String>,
     },
     /// Delete snapshots
@@ -88,7 +88,7 @@ pub(crate) enum SnapshotCommand {
 /// Options of `snapshot ls`.
 #[derive(Args, Debug)]
 pub(crate) struct LsArgs {
-    /// List the snapshots of the service with this name, with its older copies
+    /// List the snapshots of the app or service with this name, with its older copies
     service: Option<String>,
     #[command(flatten)]
     list: ListArgs,

@@ -6,10 +6,11 @@ use shoal_api_types::{
     contents::{Contents, Part, Summary},
     jobs::Job,
     objects::{Volume, spec},
+    protection::Protection,
     repository::Repository,
 };
 use shoal_client::error::CliError;
-use shoal_scheduler::spec::ServiceSpec;
+use shoal_scheduler::{spec::ServiceSpec, task::Slot};
 
 use super::zones::Zones;
 use crate::{
@@ -172,6 +173,7 @@ pub(super) fn select(
             .iter()
             .any(|spec| wanted.contains(&spec.name) && spec.container().image == one.image)
     });
+    warn_of_missing_data(session, contents)?;
     // A shared volume must have its server before a service mounts it.
     contents
         .services
@@ -349,6 +351,23 @@ fn machine_for<'a>(
             given(machine).count(),
         )
     })
+}
+
+/// A backup may have begun between the creation of a service and its first task.
+fn warn_of_missing_data(session: &mut Session, contents: &Contents) -> Result<(), CliError> {
+    let slots = contents.parts.iter().flat_map(|part| &part.slots);
+    let with_data = BTreeSet::from_iter(slots.map(|(name, _)| name).chain(&contents.without_data));
+    for spec in contents.services.iter().map(read) {
+        let is_single = spec.mode.slots() == 1 && !spec.mode.is_job() && !spec.is_per_zone();
+        let needs_data = !Protection::volumes_of(&spec, Slot::Number(1), "").is_empty();
+        if is_single && needs_data && !with_data.contains(&spec.name) {
+            session.out.note(&harmless(&format!(
+                "warning: this backup has the settings of service {}, but none of its data",
+                spec.name
+            )))?;
+        }
+    }
+    Ok(())
 }
 
 /// Names the services that keep their present data, while other data of their app goes back in time.

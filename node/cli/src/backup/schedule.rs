@@ -167,7 +167,11 @@ async fn set(session: &mut Session, args: &ScheduleArgs, every: Duration) -> Res
                 "a locked cluster has only one repository for backups",
             ));
         }
-        let (second, _): (Schedule, bool) = job(session, None, &preparing(second)).await?;
+        let (second, is_new): (Schedule, bool) = job(session, None, &preparing(second)).await?;
+        if is_new {
+            let place = shown(&second.repository.location);
+            (session.out).note(&harmless(&format!("{place}: {NEW_REPOSITORY}")))?;
+        }
         schedule.second = Some((second.repository, second.repository_id));
     }
     if is_new {

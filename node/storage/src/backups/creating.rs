@@ -10,6 +10,7 @@ use shoal_api_types::{
 use shoal_host::entropy;
 use shoal_membership::NodeId;
 use shoal_scheduler::{
+    spec::Folder,
     view::ClusterView,
     volume::{self, CopyFailure},
 };
@@ -368,11 +369,12 @@ async fn name_the_rest(machine: &Machine, view: &ClusterView, contents: &mut Con
     }
     let data = machine.data.borrow().clone();
     for one in &data.volumes {
-        if one.is_left
-            || view
-                .services
-                .get(&one.service_id)
-                .is_none_or(|service| !volume::is_mounted(&service.spec, &one.name))
+        let spec = view.services.get(&one.service_id).map(|one| &one.spec);
+        // The anchor of a folder that has turned out to be on a share has no data.
+        let was_for_share = one.name.ends_with(Folder::FIXED)
+            && spec.is_some_and(|spec| spec.shares_in_use().next().is_some());
+        if !was_for_share
+            && (one.is_left || spec.is_none_or(|spec| !volume::is_mounted(spec, &one.name)))
         {
             let node = machine.name_of(one.node);
             let name =

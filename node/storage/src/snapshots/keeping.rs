@@ -115,23 +115,25 @@ pub(crate) fn of_service(machine: &Machine, service: Option<&str>) -> Vec<(Strin
     found.collect()
 }
 
-/// Whether a service writes to the data that is named after a slot. `None` stands for any service.
+/// Whether a service or an app writes to the data that is named after a slot. `None` stands for any service.
 pub(crate) fn is_of_service(machine: &Machine, slot: &str, service: Option<&str>) -> bool {
-    let id = machine
-        .view
-        .borrow()
-        .services
-        .values()
-        .find(|one| Some(one.spec.name.as_str()) == service)
-        .map(|one| one.id);
-    service.is_none()
-        || slot.rsplit_once('.').map(|parts| parts.0) == service
-        || machine
-            .overview
-            .borrow()
-            .copied
-            .iter()
-            .any(|one| one.name == slot && id.is_some_and(|id| one.services.contains(&id)))
+    let named_after = slot.rsplit_once('.').map(|parts| parts.0);
+    if service.is_none() || named_after == service {
+        return true;
+    }
+    let view = machine.view.borrow().clone();
+    let services = || view.services.values();
+    let is_service = services().any(|one| Some(one.spec.name.as_str()) == service);
+    let mut meant = services().filter(|one| match is_service {
+        true => Some(one.spec.name.as_str()) == service,
+        false => one.spec.stack() == service,
+    });
+    let overview = machine.overview.borrow();
+    let group = overview.copied.iter().find(|one| one.name == slot);
+    meant.any(|one| {
+        Some(one.spec.name.as_str()) == named_after
+            || group.is_some_and(|group| group.services.contains(&one.id))
+    })
 }
 
 /// The room for repositories.

@@ -190,7 +190,8 @@ fn a_schedule_uses_only_its_own_repository() {
     );
 
     let options = "--every 24h --at 03:30 --keep-monthly 6 --second-repo second";
-    app.sh(&format!("printf '\\357\\273\\277p\\r\\n' >password; shoal backup schedule {options} --repo first --password-file password"));
+    let said = app.sh(&format!("printf '\\357\\273\\277p\\r\\n' >password; shoal backup schedule {options} --repo first --password-file password 2>&1"));
+    assert!(said.contains("second: Created a new repository"), "{said}");
     app.soon("shoal backup schedule | grep -c 'The last backup is'", "1");
     let said = app.sh("shoal backup schedule; shoal backup schedule --off");
     assert!(

@@ -107,13 +107,14 @@ fn an_app_fails_over_without_its_caches_to_a_machine_with_its_share_and_returns_
         "c exec db cat /photos/2 /inbox/1; cat /srv/usb/photos/*",
         "dogmailcatdog",
     );
-    let replaced = "$(shoal snapshot ls home_db | awk '/replaced/ {print $1}')";
+    let replaced = "$(shoal snapshot ls home | awk '/replaced/ {print $1}')";
     // If the move has come before that snapshot, the old folder is kept instead.
     app.sh(&format!(
         "shoal snapshot get {replaced} db:/data/thumbs/1 || ls data.replaced-1/thumbs/1 >&2 ||
         {{ shoal snapshot ls home_db; find .; false; }}"
     ));
     assert_eq!(app.sh("ls data/thumbs"), "2");
+    assert!(app.sh("shoal snapshot ls home").contains("home_db"));
     app.on(2, "umount -l /srv/nas").ok();
     let said = app.sh("c up -d --yes");
     assert!(said.contains("these services wait for it: db"), "{said}");
